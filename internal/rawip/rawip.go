@@ -34,9 +34,12 @@ func Send(conn *net.IPConn, from, to netip.Addr, parts ...[]byte) error {
 	if err != nil {
 		return err
 	}
-	source := unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()})
+	source, peer := unix.PktInfo6(&unix.Inet6Pktinfo{Addr: from.As16()}), unix.Sockaddr(&unix.SockaddrInet6{Addr: to.As16()})
+	if from.Is4() && to.Is4() {
+		source, peer = unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()}), &unix.SockaddrInet4{Addr: to.As4()}
+	}
 	outer := socket.Control(func(fd uintptr) {
-		_, err = unix.SendmsgBuffers(int(fd), parts, source, &unix.SockaddrInet4{Addr: to.As4()}, unix.MSG_DONTWAIT)
+		_, err = unix.SendmsgBuffers(int(fd), parts, source, peer, unix.MSG_DONTWAIT)
 	})
 	return errors.Join(outer, err)
 }
