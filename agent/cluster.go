@@ -22,6 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/localvolume"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // The resources that an agent uses.
@@ -47,6 +48,7 @@ type cluster struct {
 	nodes    *client.Cache[corev1.Node, *corev1.Node]
 	services *client.Cache[corev1.Service, *corev1.Service]
 	slices   *client.Cache[discoveryv1.EndpointSlice, *discoveryv1.EndpointSlice]
+	feed     *servicefeed.Feed
 	volumes  *client.Cache[corev1.PersistentVolume, *corev1.PersistentVolume]
 	folders  volume.Folders
 	events   *recorder.Recorder
@@ -57,7 +59,7 @@ type cluster struct {
 func newCluster(c *client.Client, node, folders string, changed func(what string), log *slog.Logger) *cluster {
 	tell := func(what string) func() { return func() { changed(what) } }
 	update := func(ctx context.Context, pv *corev1.PersistentVolume) error { return c.Update(ctx, volumesGVR, pv, "") }
-	return &cluster{
+	view := &cluster{
 		volumes: client.NewCache[corev1.PersistentVolume](c, volumesGVR, localvolume.NodeField+"="+node, tell(changedVolumes), log),
 		folders: volume.Folders{Dir: folders, Node: node, Update: update},
 		client:  c, node: node, log: log, events: recorder.New(c, node, log),
@@ -66,6 +68,10 @@ func newCluster(c *client.Client, node, folders string, changed func(what string
 		services: client.NewCache[corev1.Service](c, servicesGVR, "", tell(changedServices), log),
 		slices:   client.NewCache[discoveryv1.EndpointSlice](c, slicesGVR, "", tell(changedServices), log),
 	}
+	view.feed = servicefeed.New(view.services.Synced(), view.slices.Synced())
+	view.services.Observe(view.feed.SetService)
+	view.slices.Observe(view.feed.SetSlice)
+	return view
 }
 
 // What newCluster's changed is told.
@@ -101,7 +107,7 @@ func (c *cluster) allServices() ([]*corev1.Service, []*discoveryv1.EndpointSlice
 
 // servers returns the servers that the cluster names, and then the configured servers, which may be up again later.
 func (c *cluster) servers(configured []string) []string {
-	urls := serverURLs(c.slices.List())
+	urls := serverURLs(c.feed.Get(types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}).Slices)
 	for _, s := range configured {
 		if !slices.Contains(urls, s) {
 			urls = append(urls, s)

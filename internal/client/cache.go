@@ -41,6 +41,8 @@ type Cache[T any, P pointer[T]] struct {
 	changed  func()
 	log      *slog.Logger
 
+	observers []func(old, now P)
+
 	synced chan struct{} // closed after the first list
 
 	mu       sync.RWMutex
@@ -55,6 +57,42 @@ func NewCache[T any, P pointer[T]](c *Client, r schema.GroupVersionResource, fie
 	log *slog.Logger) *Cache[T, P] {
 	return &Cache[T, P]{client: c, resource: r, field: fieldSelector, changed: changed, log: log,
 		synced: make(chan struct{}), items: map[types.NamespacedName]P{}}
+}
+
+// Observe adds a function that gets each changed object, from the goroutine of Run. old is nil for a new object, and now is
+// nil for a deleted object. Call Observe before Run. The function must not block.
+func (c *Cache[T, P]) Observe(f func(old, now P)) { c.observers = append(c.observers, f) }
+
+func (c *Cache[T, P]) notify(old, now P) {
+	if old == nil && now == nil {
+		return
+	}
+	for _, f := range c.observers {
+		f(old, now)
+	}
+}
+
+// replace takes a new list, and tells the observers the difference.
+func (c *Cache[T, P]) replace(items map[types.NamespacedName]P) {
+	before := c.items
+	for name, now := range items {
+		if old := before[name]; old != nil && old.GetUID() == now.GetUID() && old.GetResourceVersion() == now.GetResourceVersion() {
+			items[name] = old // observers may hold it, and a second copy would double the memory
+		}
+	}
+	c.mu.Lock()
+	c.items = items
+	c.mu.Unlock()
+	for name, now := range items {
+		if old := before[name]; old != now {
+			c.notify(old, now)
+		}
+	}
+	for name, old := range before {
+		if items[name] == nil {
+			c.notify(old, nil)
+		}
+	}
 }
 
 // Synced is closed once the cache holds a whole list.
@@ -173,9 +211,7 @@ func (c *Cache[T, P]) list(ctx context.Context) error {
 		}
 		items[nameOf(o)] = o
 	}
-	c.mu.Lock()
-	c.items = items
-	c.mu.Unlock()
+	c.replace(items)
 	c.revision, c.newest = l.ResourceVersion, revision
 	select {
 	case <-c.synced:
@@ -207,12 +243,15 @@ func (c *Cache[T, P]) apply(kind string, raw json.RawMessage) error {
 		return nil
 	}
 	c.mu.Lock()
+	old := c.items[nameOf(o)]
 	if kind == "DELETED" {
 		delete(c.items, nameOf(o))
+		o = nil
 	} else {
 		c.items[nameOf(o)] = o
 	}
 	c.mu.Unlock()
+	c.notify(old, o)
 	c.changed()
 	return nil
 }

@@ -1,0 +1,155 @@
+package servicefeed
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// pause follows each call of a follower, so a single change passes at once and a burst passes in batches.
+const pause = 5 * time.Millisecond
+
+// Entry is a Service with its endpoints.
+type Entry struct {
+	Name types.NamespacedName
+	// Service is nil if the Service does not exist. Its slices may exist without it.
+	Service *corev1.Service
+	// Slices are sorted by name.
+	Slices []*discoveryv1.EndpointSlice
+}
+
+// Feed holds all entries. Make it with New.
+type Feed struct {
+	synced []<-chan struct{}
+
+	mu        sync.Mutex
+	entries   map[types.NamespacedName]Entry
+	followers map[*follower]bool
+}
+
+type follower struct {
+	changed map[types.NamespacedName]bool // guarded by Feed.mu
+	wake    chan struct{}
+}
+
+// New returns an empty feed. Followers wait until all the given channels are closed.
+func New(synced ...<-chan struct{}) *Feed {
+	return &Feed{synced: synced, entries: map[types.NamespacedName]Entry{}, followers: map[*follower]bool{}}
+}
+
+// SetService records a change. old is nil for a new Service, and now is nil for a deleted Service.
+func (f *Feed) SetService(old, now *corev1.Service) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s := cmp.Or(now, old)
+	e := f.get(types.NamespacedName{Namespace: s.Namespace, Name: s.Name})
+	e.Service = now
+	f.put(e)
+}
+
+// SetSlice records a change as SetService does. A slice may move to another Service.
+func (f *Feed) SetSlice(old, now *discoveryv1.EndpointSlice) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if name := serviceOf(old); name.Name != "" {
+		e := f.get(name)
+		e.Slices = slices.DeleteFunc(slices.Clone(e.Slices), func(s *discoveryv1.EndpointSlice) bool { return s.Name == old.Name })
+		f.put(e)
+	}
+	if name := serviceOf(now); name.Name != "" {
+		e := f.get(name)
+		e.Slices = append(slices.Clip(e.Slices), now)
+		slices.SortFunc(e.Slices, func(a, b *discoveryv1.EndpointSlice) int { return cmp.Compare(a.Name, b.Name) })
+		f.put(e)
+	}
+}
+
+func serviceOf(s *discoveryv1.EndpointSlice) types.NamespacedName {
+	if s == nil {
+		return types.NamespacedName{}
+	}
+	return types.NamespacedName{Namespace: s.Namespace, Name: s.Labels[discoveryv1.LabelServiceName]}
+}
+
+// Get returns the current entry of a name. The entry of an unknown Service has only its name.
+func (f *Feed) Get(name types.NamespacedName) Entry {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.get(name)
+}
+
+func (f *Feed) get(name types.NamespacedName) Entry {
+	e := f.entries[name]
+	e.Name = name
+	return e
+}
+
+func (f *Feed) put(e Entry) {
+	if e.Service == nil && len(e.Slices) == 0 {
+		delete(f.entries, e.Name)
+	} else {
+		f.entries[e.Name] = e
+	}
+	for w := range f.followers {
+		w.changed[e.Name] = true
+		select {
+		case w.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Follow calls update until ctx ends. The first call has all entries, even if there are none. Later calls have the
+// changed entries.
+func (f *Feed) Follow(ctx context.Context, update func(changed []Entry)) {
+	for _, synced := range f.synced {
+		if !receive(ctx, synced) {
+			return
+		}
+	}
+	w := &follower{changed: map[types.NamespacedName]bool{}, wake: make(chan struct{}, 1)}
+	f.mu.Lock()
+	f.followers[w] = true
+	for name := range f.entries {
+		w.changed[name] = true
+	}
+	f.mu.Unlock()
+	defer func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.followers, w)
+	}()
+	update(f.take(w))
+	for receive(ctx, time.After(pause)) && receive(ctx, w.wake) {
+		if changed := f.take(w); len(changed) > 0 {
+			update(changed)
+		}
+	}
+}
+
+func (f *Feed) take(w *follower) []Entry {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	changed := make([]Entry, 0, len(w.changed))
+	for name := range w.changed {
+		changed = append(changed, f.get(name))
+	}
+	w.changed = map[types.NamespacedName]bool{} // a cleared map would keep its size
+	return changed
+}
+
+// receive waits for c, and returns false if ctx ends first.
+func receive[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-c:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
