@@ -1,0 +1,31 @@
+package acmestate
+
+import (
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+)
+
+// Request says that a site serves hosts with the certificate in a Secret. The Secret may exist or not.
+type Request struct {
+	// Owner is the Ingress or the Gateway.
+	Owner *fsm.Object
+	// Secret is a name in the owner's namespace.
+	Secret string
+	Hosts  []string
+	// Ports has 80 if the owner serves HTTP there, and 443 if it serves TLS there.
+	Ports []uint16
+}
+
+// Claim says that a namespace serves a host, with or without TLS. The host may be a wildcard.
+type Claim struct {
+	Namespace, Host string
+	Since           time.Time
+}
+
+// Source lists the requests and claims of one kind of site.
+type Source struct {
+	// Resources are what the result of List depends on.
+	Resources []string
+	List      func(v fsm.View) ([]Request, []Claim)
+}
