@@ -2,11 +2,15 @@ package nstest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"runtime"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -90,12 +94,20 @@ func (n *NS) Do(f func() error) error {
 	return err
 }
 
+// version makes a listener serve one family: "[::]:80" only IPv6, and ":80" only IPv4.
+func version(addr string) string {
+	if strings.HasPrefix(addr, "[") {
+		return "6"
+	}
+	return "4"
+}
+
 // Listen opens a TCP listener inside the namespace; it is closed when the test ends.
 func (n *NS) Listen(t testing.TB, addr string) net.Listener {
 	t.Helper()
 	var l net.Listener
 	err := n.Do(func() (err error) {
-		l, err = net.Listen("tcp4", addr)
+		l, err = net.Listen("tcp"+version(addr), addr)
 		return err
 	})
 	if err != nil {
@@ -110,7 +122,7 @@ func (n *NS) ListenPacket(t testing.TB, addr string) net.PacketConn {
 	t.Helper()
 	var c net.PacketConn
 	err := n.Do(func() (err error) {
-		c, err = net.ListenPacket("udp4", addr)
+		c, err = net.ListenPacket("udp"+version(addr), addr)
 		return err
 	})
 	if err != nil {
@@ -120,7 +132,7 @@ func (n *NS) ListenPacket(t testing.TB, addr string) net.PacketConn {
 	return c
 }
 
-// Dial connects from inside the namespace; network is "tcp4" or "udp4".
+// Dial connects from inside the namespace; network is as for net.Dial.
 func (n *NS) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	var c net.Conn
 	err := n.Do(func() (err error) {
@@ -139,31 +151,54 @@ func Join(t testing.TB, a *NS, aName string, aAddr netip.Prefix, b *NS, bName st
 	if err := a.nl.LinkAdd(cable); err != nil {
 		t.Fatalf("lay a cable: %v", err)
 	}
+	a.raise(t, aName)
+	b.raise(t, bName)
 	a.Address(t, aName, aAddr)
 	b.Address(t, bName, bAddr)
 }
 
-// Address gives a link of the namespace an address and raises it.
-func (n *NS) Address(t testing.TB, link string, addr netip.Prefix) {
+// raise sets a link up. Its link-local address skips duplicate detection, because forwarding needs it as a source.
+func (n *NS) raise(t testing.TB, link string) netlink.Link {
 	t.Helper()
 	l, err := n.nl.LinkByName(link)
 	if err != nil {
 		t.Fatalf("find %s: %v", link, err)
 	}
-	ip := &net.IPNet{IP: addr.Addr().AsSlice(), Mask: net.CIDRMask(addr.Bits(), addr.Addr().BitLen())}
-	if err := n.nl.AddrAdd(l, &netlink.Addr{IPNet: ip}); err != nil {
+	err = n.Do(func() error { return os.WriteFile("/proc/sys/net/ipv6/conf/"+link+"/accept_dad", []byte("0"), 0o644) })
+	if err == nil || errors.Is(err, os.ErrNotExist) {
+		err = n.nl.LinkSetUp(l)
+	}
+	if err != nil {
+		t.Fatalf("raise %s: %v", link, err)
+	}
+	return l
+}
+
+// Address gives a link of the namespace an address and raises it. An IPv6 address needs the link's other end up.
+func (n *NS) Address(t testing.TB, link string, addr netip.Prefix) {
+	t.Helper()
+	a := &netlink.Addr{IPNet: &net.IPNet{IP: addr.Addr().AsSlice(), Mask: net.CIDRMask(addr.Bits(), addr.Addr().BitLen())}}
+	if addr.Addr().Is6() {
+		a.Flags = unix.IFA_F_NODAD
+	}
+	if err := n.nl.AddrAdd(n.raise(t, link), a); err != nil {
 		t.Fatalf("give %s the address %s: %v", link, addr, err)
 	}
-	if err := n.nl.LinkSetUp(l); err != nil {
-		t.Fatalf("raise %s: %v", link, err)
+	// The kernel makes an IPv6 address local a moment later.
+	for deadline := time.Now().Add(time.Minute); addr.Addr().Is6() && addr.Addr().IsGlobalUnicast(); time.Sleep(time.Millisecond) {
+		if way, err := n.nl.RouteGet(a.IP); err == nil && way[0].Type == unix.RTN_LOCAL {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s does not become an address of %s", addr, link)
+		}
 	}
 }
 
 // DefaultVia routes all else of the namespace over a gateway.
 func (n *NS) DefaultVia(t testing.TB, gateway netip.Addr) {
 	t.Helper()
-	all := &net.IPNet{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)}
-	if err := n.nl.RouteAdd(&netlink.Route{Dst: all, Gw: gateway.AsSlice()}); err != nil {
+	if err := n.nl.RouteAdd(&netlink.Route{Gw: gateway.AsSlice()}); err != nil {
 		t.Fatalf("route by default over %s: %v", gateway, err)
 	}
 }
