@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/dualstack"
 	fencing "github.com/holt-project/holt/internal/fence"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
@@ -44,6 +45,7 @@ type agent struct {
 	client  *client.Client
 	cluster *cluster
 	node    *corev1.Node
+	nodeIPs dualstack.Addrs
 
 	images  *image.Store
 	network *network.Network
@@ -83,6 +85,9 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	a.grant = grant
+	if a.nodeIPs, err = node.Addresses(cfg.NodeIP, cfg.SecondaryNodeIP, grant.Cluster.ClusterCIDRs()); err != nil {
+		return err
+	}
 	if a.id, err = pki.NewHolder(id); err != nil {
 		return err
 	}
@@ -119,7 +124,7 @@ func (a *agent) run(ctx context.Context) error {
 		a.id.Keep(ctx, sign, func(id pki.Identity) error { return id.Save(a.data(identityDir)) }, a.Log)
 	})
 
-	registrar := node.New(node.Config{Name: a.Name, IP: a.NodeIP, StreamPort: StreamPort, DataDir: a.DataDir,
+	registrar := node.New(node.Config{Name: a.Name, IPs: a.nodeIPs, StreamPort: StreamPort, DataDir: a.DataDir,
 		Version: a.Version, Allocatable: a.allocatable, Health: func() node.Health { return a.health.status() },
 		Annotations: map[string]string{localvolume.PathAnnotation: a.data("volumes"), fencing.Annotation: "true",
 			network.OverlayAnnotation: string(a.Overlay), gossip.PortAnnotation: a.pool.Port()},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -194,7 +195,7 @@ func serverURLs(endpoints []*discoveryv1.EndpointSlice) []string {
 			continue
 		}
 		for _, e := range s.Endpoints {
-			urls = append(urls, fmt.Sprintf("https://%s:%d", e.Addresses[0], *s.Ports[0].Port))
+			urls = append(urls, "https://"+net.JoinHostPort(e.Addresses[0], fmt.Sprint(*s.Ports[0].Port)))
 		}
 	}
 	return urls

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/shutdown"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 )
 
@@ -29,6 +30,8 @@ type Config struct {
 	DataDir, RunDir string
 	// NodeIP is the address at which other nodes reach this one.
 	NodeIP netip.Addr
+	// SecondaryNodeIP is the address of the other IP family in a dual-stack cluster; by default one of NodeIP's link.
+	SecondaryNodeIP netip.Addr
 	// Overlay says when other nodes' pods are reached over VXLAN. Empty means auto.
 	Overlay network.Overlay
 	// GossipPort is the same on all nodes.
@@ -90,8 +93,11 @@ func (c *Config) validate() error {
 	if msgs := validation.IsDNS1123Subdomain(c.Name); len(msgs) > 0 {
 		errs = errors.Join(errs, fmt.Errorf("--name %q: %s", c.Name, msgs[0]))
 	}
-	if !c.NodeIP.IsValid() || c.NodeIP.IsUnspecified() {
+	if !dualstack.IsHost(c.NodeIP) {
 		errs = errors.Join(errs, errors.New("--node-ip must be the address at which other nodes reach this one"))
+	}
+	if ip := c.SecondaryNodeIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() == c.NodeIP.Is4()) {
+		errs = errors.Join(errs, fmt.Errorf("--node-ip %s,%s: a pair must have one IPv4 and one IPv6 address that other nodes reach", c.NodeIP, ip))
 	}
 	if c.ImageGCLow < 1 || c.ImageGCLow >= c.ImageGCHigh || c.ImageGCHigh > 100 {
 		errs = errors.Join(errs, fmt.Errorf("--image-gc-low-threshold %d must be below --image-gc-high-threshold %d, both from 1 to 100",

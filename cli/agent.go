@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,14 +28,17 @@ ends or is killed, and it finds them again.`,
 			if err := n.load(cmd); err != nil {
 				return err
 			}
-			if c.Name, c.NodeIP, c.Token, err = n.resolve("--node-ip"); err != nil {
+			if c.NodeIP, c.SecondaryNodeIP, err = n.addresses("--node-ip", netip.Addr{}); err != nil {
+				return err
+			}
+			if c.Name, c.Token, err = n.resolve(); err != nil {
 				return err
 			}
 			c.Join, c.GossipPort, c.Log, c.Ready, c.Version = n.join, n.gossipPort, n.logger(cmd), notifyReady, version
 			return agent.Run(cmd.Context(), c)
 		},
 	}
-	n.add(cmd, "node-ip", "address at which other nodes reach this one")
+	n.add(cmd, "node-ip", "address at which other nodes reach this one, or one of each IP family with a comma")
 	f := cmd.Flags()
 	f.StringVar(&c.DataDir, "data-dir", agent.DefaultDataDir, "folder of images, logs and the node's certificate")
 	f.StringVar(&c.RunDir, "run-dir", agent.DefaultRunDir, "folder of what does not outlive a boot; keep the path short")

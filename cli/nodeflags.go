@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
-	"net/netip"
 	"os"
 	"strconv"
 	"strings"
@@ -87,36 +85,16 @@ func text(value any) (string, error) {
 	return "", errors.New("it must be a text, a number, true, false, or a list of these")
 }
 
-// resolve fills in what was left out: name, address and token.
-func (n *nodeFlags) resolve(addressFlag string) (name string, address netip.Addr, token string, err error) {
+// resolve fills in what was left out: name and token.
+func (n *nodeFlags) resolve() (name, token string, err error) {
 	if name = n.name; name == "" {
 		if name, err = os.Hostname(); err != nil {
-			return "", address, "", fmt.Errorf("--name: %w", err)
+			return "", "", fmt.Errorf("--name: %w", err)
 		}
 		name = strings.ToLower(name)
 	}
-	if address, err = n.nodeAddress(addressFlag); err != nil {
-		return "", address, "", err
-	}
 	token, err = n.readToken()
-	return name, address, token, err
-}
-
-func (n *nodeFlags) nodeAddress(flag string) (netip.Addr, error) {
-	if n.address != "" {
-		a, err := netip.ParseAddr(n.address)
-		if err != nil || !a.Is4() {
-			return a, fmt.Errorf("%s %q: it must be an IPv4 address", flag, n.address)
-		}
-		return a, nil
-	}
-	// Nothing is sent: connecting a datagram socket asks the routing table for the address of the way out.
-	conn, err := net.Dial("udp4", "192.0.2.1:9")
-	if err != nil {
-		return netip.Addr{}, fmt.Errorf("there is no default route to take the node's address from: give it with %s", flag)
-	}
-	defer conn.Close()
-	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), nil
+	return name, token, err
 }
 
 // readToken returns the token; none is fine for a node that has joined already.
@@ -135,14 +113,6 @@ func (n *nodeFlags) readToken() (string, error) {
 		return "", fmt.Errorf("--token-file: %w", err)
 	}
 	return strings.TrimSpace(string(data)), nil
-}
-
-func parsePrefix(flag, value string) (netip.Prefix, error) {
-	p, err := netip.ParsePrefix(value)
-	if err != nil {
-		return p, fmt.Errorf("%s: %w", flag, err)
-	}
-	return p, nil
 }
 
 // notifyReady tells systemd, if it is there.

@@ -16,7 +16,7 @@ import (
 func newServer() *cobra.Command {
 	var c server.Config
 	var n nodeFlags
-	var clusterCIDR, serviceCIDR, agentConfig string
+	var agentConfig string
 	var withAgent bool
 	cmd := &cobra.Command{
 		Use:   "server",
@@ -32,13 +32,10 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 			if err := n.load(cmd); err != nil {
 				return err
 			}
-			if c.ClusterCIDR, err = parsePrefix("--cluster-cidr", clusterCIDR); err != nil {
+			if err := setServerAddresses(cmd, &n, &c); err != nil {
 				return err
 			}
-			if c.ServiceCIDR, err = parsePrefix("--service-cidr", serviceCIDR); err != nil {
-				return err
-			}
-			if c.Name, c.Bind, c.Token, err = n.resolve("--bind"); err != nil {
+			if c.Name, c.Token, err = n.resolve(); err != nil {
 				return err
 			}
 			c.Join, c.GossipPort, c.Log, c.Ready = n.join, n.gossipPort, n.logger(cmd), notifyReady
@@ -66,8 +63,8 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "folder of everything that the server keeps")
 	f.StringVar(&c.Keyring, "keyring", "", "file of the keys with which data-dir is encrypted (default: keyring.json in data-dir)")
 	f.Uint16Var(&c.Port, "port", server.DefaultPort, "port of the API and of the traffic between servers")
-	f.StringVar(&clusterCIDR, "cluster-cidr", server.DefaultClusterCIDR, "range of pod addresses; counts when the cluster begins")
-	f.StringVar(&serviceCIDR, "service-cidr", server.DefaultServiceCIDR, "range of Service addresses; counts when the cluster begins")
+	f.String("cluster-cidr", server.DefaultClusterCIDR, "range of pod addresses, or one of each IP family with a comma; counts when the cluster begins")
+	f.String("service-cidr", server.DefaultServiceCIDR, "range of Service addresses, or one of each IP family with a comma; counts when the cluster begins")
 	f.DurationVar(&c.HeartbeatTimeout, "heartbeat-timeout", server.DefaultHeartbeatTimeout,
 		"how long without word from the leader before an election; the same on all servers")
 	f.DurationVar(&c.ElectionTimeout, "election-timeout", server.DefaultElectionTimeout,

@@ -41,7 +41,7 @@ var clusterIdentity = []fsm.Selection{
 func newBackups(s *server, cluster string) backups {
 	here := backup.Header{
 		Cluster: cluster, Server: s.cfg.Name, Holt: s.cfg.Version, Kubernetes: api.DefaultVersion.GitVersion,
-		ClusterCIDR: s.cfg.ClusterCIDR.String(), ServiceCIDR: s.cfg.ServiceCIDR.String(),
+		ClusterCIDR: s.cfg.clusterCIDRs().String(), ServiceCIDR: s.cfg.serviceCIDRs().String(),
 	}
 	saver := backup.NewSaver(state{s.store, s.raft}, s.keys.Ring, here)
 	b := backups{store: s.store, restorer: backup.NewRestorer(s.raft, s.keys.Ring, here, clusterIdentity), log: s.cfg.Log}

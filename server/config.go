@@ -11,6 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/keyring"
@@ -39,6 +40,8 @@ type Config struct {
 	Token string
 	// ClusterCIDR is the range of pod addresses, ServiceCIDR that of Services. They are set when the cluster begins.
 	ClusterCIDR, ServiceCIDR netip.Prefix
+	// SecondaryClusterCIDR and SecondaryServiceCIDR are ranges of the other IP family. They make the cluster dual-stack.
+	SecondaryClusterCIDR, SecondaryServiceCIDR netip.Prefix
 	// UnreachableSeconds is how long pods with a controller stay on a lost node by default.
 	UnreachableSeconds int64
 	// SnapshotInterval is the time between two scheduled snapshots, of which the newest SnapshotKeep stay in SnapshotDir,
@@ -72,6 +75,8 @@ const (
 	DefaultDataDir            = "/var/lib/holt/server"
 	DefaultClusterCIDR        = "10.42.0.0/16"
 	DefaultServiceCIDR        = "10.43.0.0/16"
+	DefaultClusterCIDRv6      = "fd00:42::/48"
+	DefaultServiceCIDRv6      = "fd00:43::/112"
 	DefaultUnreachableSeconds = 2
 	DefaultSnapshotInterval   = 6 * time.Hour
 	DefaultSnapshotKeep       = 8
@@ -92,8 +97,8 @@ func (c *Config) validate() error {
 	if c.Keyring == "" {
 		c.Keyring = c.path(keyring.File)
 	}
-	if !c.Bind.Is4() || c.Bind.IsUnspecified() {
-		errs = errors.Join(errs, errors.New("--bind must be the IPv4 address at which other nodes reach this server"))
+	if !dualstack.IsHost(c.Bind) {
+		errs = errors.Join(errs, errors.New("--bind must be the address at which other nodes reach this server"))
 	}
 	if c.Port == 0 || c.GossipPort == 0 {
 		errs = errors.Join(errs, errors.New("--port and --gossip-port must not be 0: others have to know them"))
@@ -143,24 +148,6 @@ func (c *Config) validateGroup() error {
 	}
 	if c.MinVoters < 1 {
 		errs = errors.Join(errs, fmt.Errorf("--min-voters %d: it must be at least 1", c.MinVoters))
-	}
-	return errs
-}
-
-func (c *Config) validateRanges() error {
-	var errs error
-	for _, r := range []struct {
-		flag string
-		cidr netip.Prefix
-	}{{"--cluster-cidr", c.ClusterCIDR}, {"--service-cidr", c.ServiceCIDR}} {
-		if !r.cidr.IsValid() || !r.cidr.Addr().Is4() || r.cidr.Bits() > 24 {
-			errs = errors.Join(errs, fmt.Errorf("%s %s: it must be an IPv4 range of at least /24", r.flag, r.cidr))
-		} else if r.cidr.Contains(c.Bind) {
-			errs = errors.Join(errs, fmt.Errorf("%s %s: it must not contain this server's address %s", r.flag, r.cidr, c.Bind))
-		}
-	}
-	if c.ClusterCIDR.Overlaps(c.ServiceCIDR) {
-		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must not overlap"))
 	}
 	return errs
 }

@@ -37,6 +37,7 @@ func (s *server) gossipPeers() []string {
 		for _, a := range node.Status.Addresses {
 			if a.Type == corev1.NodeInternalIP {
 				peers = append(peers, net.JoinHostPort(a.Address, cmp.Or(node.Annotations[gossip.PortAnnotation], port)))
+				break // an agent listens on its first address only
 			}
 		}
 	}

@@ -93,7 +93,7 @@ func (c *Config) joinCluster(ctx context.Context) (credentials, error) {
 	for {
 		id, grant, err := join.Join(ctx, c.Join, token, c.Name, c.Bind.String())
 		if err == nil {
-			c.ClusterCIDR, c.ServiceCIDR = grant.Cluster.ClusterCIDR, grant.Cluster.ServiceCIDR
+			c.setRanges(grant.Cluster)
 			return c.saveGrant(id, grant)
 		}
 		if errors.Is(err, join.ErrRefused) {
@@ -183,6 +183,7 @@ func (c *Config) saveCredentials(id pki.Identity, gossipKey []byte) error {
 // agreed returns the settings that all nodes share. Flags set them for a new cluster; afterwards the data folder does.
 func (c *Config) agreed() join.Cluster {
 	return join.Cluster{ClusterCIDR: c.ClusterCIDR, ServiceCIDR: c.ServiceCIDR,
+		SecondaryClusterCIDR: c.SecondaryClusterCIDR, SecondaryServiceCIDR: c.SecondaryServiceCIDR,
 		DNS: c.serviceAddress(DNSAddress), Domain: Domain}
 }
 
@@ -195,7 +196,7 @@ func (c *Config) readAgreed() error {
 	if err := json.Unmarshal(data, &agreed); err != nil {
 		return fmt.Errorf("%s: %w", c.path(clusterFile), err)
 	}
-	c.ClusterCIDR, c.ServiceCIDR = agreed.ClusterCIDR, agreed.ServiceCIDR
+	c.setRanges(agreed)
 	return nil
 }
 

@@ -81,7 +81,7 @@ func (s *server) lead(ctx context.Context) {
 // controllers lists the control loops that pass all of admission.
 func (s *server) controllers() []controllers.Controller {
 	return []controllers.Controller{
-		nodeipam.New(s.cfg.ClusterCIDR),
+		nodeipam.New(s.cfg.clusterCIDRs()...),
 		noderole.New(),
 		podgc.New(podgc.Threshold),
 		scheduler.New(),

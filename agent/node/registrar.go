@@ -29,7 +29,7 @@ const (
 // Config describes the node.
 type Config struct {
 	Name       string
-	IP         netip.Addr
+	IPs        []netip.Addr
 	StreamPort int32
 	DataDir    string
 	Version    string
@@ -214,10 +214,11 @@ func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 	}
 	s := &n.Status
 	s.Capacity, s.Allocatable = capacity, r.cfg.Allocatable(capacity)
-	s.Addresses = []corev1.NodeAddress{
-		{Type: corev1.NodeInternalIP, Address: r.cfg.IP.String()},
-		{Type: corev1.NodeHostName, Address: r.cfg.Name},
+	s.Addresses = nil
+	for _, ip := range r.cfg.IPs {
+		s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ip.String()})
 	}
+	s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeHostName, Address: r.cfg.Name})
 	s.DaemonEndpoints.KubeletEndpoint.Port = r.cfg.StreamPort
 	s.NodeInfo = systemInfo(r.cfg.Version)
 	yes := true

@@ -96,7 +96,7 @@ func (c *cluster) written() int {
 
 func registrar(t *testing.T, c *cluster) *node.Registrar {
 	t.Helper()
-	return node.New(node.Config{Name: "n1", IP: netip.MustParseAddr("192.0.2.1"), StreamPort: 10250, DataDir: t.TempDir(),
+	return node.New(node.Config{Name: "n1", IPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, StreamPort: 10250, DataDir: t.TempDir(),
 		Version: "test", Allocatable: func(capacity corev1.ResourceList) corev1.ResourceList {
 			return node.Allocatable(capacity, corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Mi")})
 		}}, c, slog.New(slog.DiscardHandler))

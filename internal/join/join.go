@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
 )
@@ -74,6 +75,19 @@ type Cluster struct {
 	ServiceCIDR netip.Prefix `json:"serviceCIDR"`
 	DNS         netip.Addr   `json:"dns"`
 	Domain      string       `json:"domain"`
+	// The ranges of the other family are set only in a dual-stack cluster.
+	SecondaryClusterCIDR netip.Prefix `json:"secondaryClusterCIDR,omitzero"`
+	SecondaryServiceCIDR netip.Prefix `json:"secondaryServiceCIDR,omitzero"`
+}
+
+// ClusterCIDRs returns the range of pods in each family.
+func (c Cluster) ClusterCIDRs() dualstack.Prefixes {
+	return dualstack.Pair(c.ClusterCIDR, c.SecondaryClusterCIDR)
+}
+
+// ServiceCIDRs returns the range of Services in each family.
+func (c Cluster) ServiceCIDRs() dualstack.Prefixes {
+	return dualstack.Pair(c.ServiceCIDR, c.SecondaryServiceCIDR)
 }
 
 // Refusal is the body of an error answer.
@@ -83,18 +97,25 @@ type Refusal struct {
 
 // URL completes a server's address, with or without scheme and port.
 func URL(address string) (string, error) {
+	if a, err := netip.ParseAddr(address); err == nil && a.Is6() {
+		address = "[" + address + "]"
+	}
 	if !strings.Contains(address, "://") {
 		address = "https://" + address
 	}
 	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
-		return "", fmt.Errorf("%q is not a server's address: write https://HOST:%s", address, ServerPort)
+	if err != nil || strings.Count(u.Host, ":") > 1 && u.Host[0] != '[' || u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
+		return "", fmt.Errorf("%q is not a server's address: write https://HOST:%s, with an IPv6 address in brackets", address, ServerPort)
 	}
 	port := u.Port()
 	if port == "" {
 		port = ServerPort
 	}
-	return "https://" + net.JoinHostPort(u.Hostname(), port), nil
+	host := u.Hostname()
+	if a, err := netip.ParseAddr(host); err == nil {
+		host = a.String() // an IPv6 address has many spellings, and URLs are compared as text
+	}
+	return "https://" + net.JoinHostPort(host, port), nil
 }
 
 // Join gets an identity from the first of the servers that grants one. It does not retry; an error that is

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
@@ -179,6 +180,10 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 	if err != nil || !h.reachable(address) {
 		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not an address that other nodes can reach", req.Address)}
 	}
+	if primary := dualstack.Family(h.cluster.ClusterCIDR.Addr()); dualstack.Family(address) != primary {
+		return pki.Subject{}, refusal{http.StatusBadRequest,
+			fmt.Sprintf("the cluster's nodes reach each other by %s: give such an address first in --node-ip or --bind, not %s", primary, address)}
+	}
 	if h.alive(ctx, req.Role, req.Name) {
 		return pki.Subject{}, refusal{http.StatusConflict,
 			fmt.Sprintf("a living %s has the name %s already: choose another with --name", req.Role, req.Name)}
@@ -198,7 +203,7 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 
 // reachable reports whether a node can have the address: pods and Services have theirs in ranges of their own.
 func (h *Handler) reachable(a netip.Addr) bool {
-	if !a.Is4() || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback() && !h.local {
+	if !dualstack.IsHost(a) || a.IsLoopback() && !h.local {
 		return false
 	}
 	return !h.cluster.ClusterCIDR.Contains(a) && !h.cluster.ServiceCIDR.Contains(a)

@@ -1,9 +1,7 @@
 package nodeipam
 
 import (
-	"encoding/binary"
 	"net/netip"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -16,8 +14,6 @@ import (
 
 const (
 	resource = "nodes"
-	// nodeBits is the length of a node's prefix: 254 pods.
-	nodeBits = 24
 	// exhausted is the reason of the event about a node that gets no subnet.
 	exhausted = "CIDRNotAvailable"
 )
@@ -25,8 +21,8 @@ const (
 // all is the only key: one plan serves every node.
 var all = []fsm.Key{{Resource: resource}}
 
-// New returns the controller that hands out subnets of cluster, an IPv4 prefix.
-func New(cluster netip.Prefix) controllers.Controller {
+// New returns the controller that hands out subnets of the cluster's ranges, one for each IP family.
+func New(cluster ...netip.Prefix) controllers.Controller {
 	return controllers.Controller{
 		Name:    "node-ipam-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{resource: func(fsm.View, *fsm.Object) []fsm.Key { return all }},
@@ -36,35 +32,34 @@ func New(cluster netip.Prefix) controllers.Controller {
 	}
 }
 
-func plan(v fsm.View, cluster netip.Prefix) controllers.Plan {
+func plan(v fsm.View, cluster []netip.Prefix) controllers.Plan {
 	var p controllers.Plan
-	taken := map[string]bool{}
-	var odd []netip.Prefix // subnets of another size, which users chose
 	var without []*corev1.Node
 	for o := range v.List(resource, "") {
-		node := o.Value.(*corev1.Node)
-		if node.Spec.PodCIDR == "" {
+		if node := o.Value.(*corev1.Node); node.Spec.PodCIDR == "" {
 			without = append(without, node)
 		}
-		taken[node.Spec.PodCIDR] = true
-		if c, err := netip.ParsePrefix(node.Spec.PodCIDR); err == nil && c.Bits() != nodeBits {
-			odd = append(odd, c)
-		}
 	}
-	next := uint32(0)
+	if len(without) == 0 {
+		return p
+	}
+	pools := make([]*pool, len(cluster))
+	for i, c := range cluster {
+		pools[i] = newPool(v, c)
+	}
 	for i, node := range without {
-		for next < size(cluster) && (taken[subnet(cluster, next).String()] || overlaps(odd, subnet(cluster, next))) {
-			next++
-		}
-		if next >= size(cluster) {
-			complain(v, &p, without[i:], cluster)
-			break
+		var subnets []string
+		for _, pool := range pools {
+			subnet, ok := pool.take()
+			if !ok {
+				complain(v, &p, without[i:], pool.cluster)
+				return p
+			}
+			subnets = append(subnets, subnet.String())
 		}
 		n := node.DeepCopy()
-		n.Spec.PodCIDR = subnet(cluster, next).String()
-		n.Spec.PodCIDRs = []string{n.Spec.PodCIDR}
+		n.Spec.PodCIDR, n.Spec.PodCIDRs = subnets[0], subnets
 		p.Update(resource, n)
-		next++
 	}
 	return p
 }
@@ -84,23 +79,4 @@ func complain(v fsm.View, p *controllers.Plan, nodes []*corev1.Node, cluster net
 				"The cluster's range "+cluster.String()+" has no free subnet for this node")
 		}
 	}
-}
-
-// size is how many subnets the cluster's range has.
-func size(cluster netip.Prefix) uint32 {
-	if !cluster.Addr().Is4() || cluster.Bits() > nodeBits {
-		return 0
-	}
-	return 1 << (nodeBits - cluster.Bits())
-}
-
-func subnet(cluster netip.Prefix, n uint32) netip.Prefix {
-	base := cluster.Masked().Addr().As4()
-	var a [4]byte
-	binary.BigEndian.PutUint32(a[:], binary.BigEndian.Uint32(base[:])+n<<(32-nodeBits))
-	return netip.PrefixFrom(netip.AddrFrom4(a), nodeBits)
-}
-
-func overlaps(some []netip.Prefix, p netip.Prefix) bool {
-	return slices.ContainsFunc(some, p.Overlaps)
 }

@@ -1,4 +1,4 @@
-// Package nodeipam assigns each node a pod subnet from the cluster's range.
+// Package nodeipam assigns each node a pod subnet from each of the cluster's ranges.
 //
 // A node gets the lowest free subnet and keeps it for life. One plan serves all nodes, so no subnet is assigned twice.
 //

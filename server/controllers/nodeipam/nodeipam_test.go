@@ -77,13 +77,27 @@ func TestExhaustionIsSaidOnce(t *testing.T) {
 }
 
 func TestRangesThatHoldNothing(t *testing.T) {
-	for _, r := range []string{"10.42.0.0/25", "fd00::/48"} {
+	for _, r := range []string{"10.42.0.0/25", "fd00::/65"} {
 		c := ct.New(t)
 		loop := c.Loop(nodeipam.New(netip.MustParsePrefix(r)))
 		c.Create(ct.Node("a", 10, c.Time()))
 		c.Settle(nil, loop)
 		if got := ct.Get[*corev1.Node](c, "a").Spec.PodCIDR; got != "" {
 			t.Errorf("%s gave %s", r, got)
+		}
+	}
+}
+
+func TestNodeGetsBothFamiliesOrNothing(t *testing.T) {
+	c := ct.New(t)
+	loop := c.Loop(nodeipam.New(netip.MustParsePrefix("fd00::/16"), netip.MustParsePrefix("10.42.0.0/23")))
+	huge := ct.Node("huge", 10, c.Time())
+	huge.Spec.PodCIDR = "fd00::/17"
+	c.Create(huge, ct.Node("a", 10, c.Time()), ct.Node("b", 10, c.Time()), ct.Node("c", 10, c.Time()))
+	c.Settle(nil, loop)
+	for name, want := range map[string]string{"a": "[fd00:8000::/64 10.42.0.0/24]", "b": "[fd00:8000:0:1::/64 10.42.1.0/24]", "c": "[]"} {
+		if got := fmt.Sprint(ct.Get[*corev1.Node](c, name).Spec.PodCIDRs); got != want {
+			t.Errorf("%s has %s, want %s", name, got, want)
 		}
 	}
 }

@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server"
+)
+
+// parsePair reads one value, or two with a comma between them.
+func parsePair[T any](flag, value string, parse func(string) (T, error)) (primary, secondary T, err error) {
+	first, second, pair := strings.Cut(value, ",")
+	if strings.Contains(second, ",") {
+		return primary, secondary, fmt.Errorf("%s %q: give at most one value for IPv4 and one for IPv6", flag, value)
+	}
+	if primary, err = parse(strings.TrimSpace(first)); err == nil && pair {
+		secondary, err = parse(strings.TrimSpace(second))
+	}
+	if err != nil {
+		err = fmt.Errorf("%s: %w", flag, err)
+	}
+	return primary, secondary, err
+}
+
+// addresses returns the addresses of the flag. Without the flag it returns the address of the default route, in the
+// family of like or of a server to join. If neither is known, IPv4 comes first.
+func (n *nodeFlags) addresses(flag string, like netip.Addr) (primary, secondary netip.Addr, err error) {
+	if n.address != "" {
+		return parsePair(flag, n.address, netip.ParseAddr)
+	}
+	for _, s := range n.join {
+		url, _ := join.URL(s) // the node's own validation reports it
+		if at, err := netip.ParseAddrPort(strings.TrimPrefix(url, "https://")); err == nil && !like.IsValid() {
+			like = at.Addr()
+		}
+	}
+	for _, outside := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} {
+		if like.IsValid() && like.Is6() != (outside[0] == '[') {
+			continue
+		}
+		// Nothing is sent: connecting a datagram socket asks the routing table for the address of the way out.
+		if conn, err := net.Dial("udp", outside); err == nil {
+			return node.StableAddress(conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()), secondary, conn.Close()
+		}
+	}
+	return primary, secondary, fmt.Errorf("there is no default route to take the node's address from: give it with %s", flag)
+}
+
+// setServerAddresses reads --bind and the ranges. The defaults of each follow the family of the others.
+func setServerAddresses(cmd *cobra.Command, n *nodeFlags, c *server.Config) (err error) {
+	given := func(name string) (primary, secondary netip.Prefix, err error) {
+		if f := cmd.Flag(name); f.Changed {
+			return parsePair("--"+name, f.Value.String(), netip.ParsePrefix)
+		}
+		return primary, secondary, nil
+	}
+	if c.ClusterCIDR, c.SecondaryClusterCIDR, err = given("cluster-cidr"); err != nil {
+		return err
+	}
+	if c.ServiceCIDR, c.SecondaryServiceCIDR, err = given("service-cidr"); err != nil {
+		return err
+	}
+	var second netip.Addr
+	if c.Bind, second, err = n.addresses("--bind", cmp.Or(c.ClusterCIDR, c.ServiceCIDR).Addr()); err != nil {
+		return err
+	}
+	if second.IsValid() {
+		return errors.New("--bind takes one address, in the family of the first range of --service-cidr")
+	}
+	pods, services := server.DefaultClusterCIDR, server.DefaultServiceCIDR
+	if c.Bind.Is6() {
+		pods, services = server.DefaultClusterCIDRv6, server.DefaultServiceCIDRv6
+	}
+	c.ClusterCIDR, c.ServiceCIDR = cmp.Or(c.ClusterCIDR, netip.MustParsePrefix(pods)), cmp.Or(c.ServiceCIDR, netip.MustParsePrefix(services))
+	return nil
+}
