@@ -1,0 +1,100 @@
+package loadbalancer
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+)
+
+const (
+	// Condition of a Service says whether Holt has given it addresses, or why not.
+	Condition = "LoadBalancerReady"
+	// RangeAnnotation names the range of a Service's addresses.
+	RangeAnnotation = "holt.dev/load-balancer-range"
+	// AddressesAnnotation lists the addresses that a Service asks for, one of each family.
+	AddressesAnnotation = "holt.dev/load-balancer-ips"
+	// NodesAnnotation marks a Service without endpoints that agents serve themselves. It is a label selector of their nodes.
+	NodesAnnotation = "holt.dev/served-by-nodes"
+)
+
+// Port is a port on the nodes' addresses.
+type Port struct {
+	Protocol corev1.Protocol
+	Number   int32
+}
+
+func (p Port) String() string { return strconv.Itoa(int(p.Number)) + "/" + string(p.Protocol) }
+
+// addressesMark separates a condition's text from the addresses. It is stored, so it must not change.
+const addressesMark = " Addresses: "
+
+// Message returns the message of the Condition. It repeats the addresses, so that Owned notices another writer.
+func Message(text string, ingress []corev1.LoadBalancerIngress) string {
+	if len(ingress) == 0 {
+		return text
+	}
+	addresses := make([]string, len(ingress))
+	for i, in := range ingress {
+		addresses[i] = in.IP + in.Hostname
+	}
+	return text + addressesMark + strings.Join(addresses, ", ")
+}
+
+// Owned reports whether status.loadBalancer has the addresses that Holt wrote last.
+func Owned(svc *corev1.Service) bool {
+	c := meta.FindStatusCondition(svc.Status.Conditions, Condition)
+	if c == nil {
+		return false
+	}
+	text, _, _ := strings.Cut(c.Message, addressesMark)
+	return c.Message == Message(text, svc.Status.LoadBalancer.Ingress)
+}
+
+// HeldPorts returns the ports that the Service holds on the nodes' addresses.
+func HeldPorts(svc *corev1.Service) []Port {
+	ingress := svc.Status.LoadBalancer.Ingress
+	if len(ingress) == 0 || !Owned(svc) {
+		return nil
+	}
+	var ports []Port
+	for _, p := range ingress[0].Ports {
+		if p.Error == nil {
+			ports = append(ports, Port{p.Protocol, p.Port})
+		}
+	}
+	return ports
+}
+
+// Announced returns the addresses that Holt has given to the Service from a range.
+func Announced(svc *corev1.Service) []netip.Addr {
+	if !Owned(svc) {
+		return nil
+	}
+	var addresses []netip.Addr
+	for _, in := range svc.Status.LoadBalancer.Ingress {
+		if a, err := netip.ParseAddr(in.IP); err == nil && len(in.Ports) == 0 {
+			addresses = append(addresses, a)
+		}
+	}
+	return addresses
+}
+
+// SourceRanges returns the ranges of the permitted clients, from the field or else from Kubernetes' annotation.
+func SourceRanges(svc *corev1.Service) []string {
+	if ranges := svc.Spec.LoadBalancerSourceRanges; len(ranges) > 0 {
+		return SplitList(strings.Join(ranges, ","))
+	}
+	return SplitList(svc.Annotations[corev1.AnnotationLoadBalancerSourceRangesKey])
+}
+
+// Usable reports whether the node may receive the traffic of load balancers.
+func Usable(node *corev1.Node) bool {
+	_, excluded := node.Labels[corev1.LabelNodeExcludeBalancers]
+	return !excluded && node.DeletionTimestamp == nil && slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+	})
+}
