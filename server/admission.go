@@ -38,7 +38,7 @@ func newAdmission(s *server, authz *auth.Authorizer) (admission.Chain, error) {
 		Completing: []admission.Step{
 			admission.Certificates(authz, time.Now),
 			admission.DeviceAdministration(),
-			admission.NewServiceAllocator(s.cfg.ServiceCIDR, admission.DefaultNodePorts, s.store, log).Step,
+			admission.NewServiceAllocator(s.cfg.serviceCIDRs(), admission.DefaultNodePorts, s.store, log).Step,
 		},
 		Validating: []admission.Step{
 			deviceselectors.Step,
@@ -46,6 +46,8 @@ func newAdmission(s *server, authz *auth.Authorizer) (admission.Chain, error) {
 			standards.Step,
 			admission.OneDefaultPriority(),
 			admission.ClaimResize(),
+			admission.ServiceCIDRs(s.cfg.clusterCIDRs(), s.cfg.Bind),
+			admission.LoadBalancerRanges(s.cfg.clusterCIDRs()),
 			rbac.Guard(authz),
 		},
 		Dynamic: dynamic.New(dynamic.Config{Kinds: s.kinds, View: s.store.View, Clients: s.services, Authz: authz, Fields: s.fields, Log: s.cfg.Log}),

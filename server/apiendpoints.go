@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -24,7 +25,7 @@ const endpointsInterval = 10 * time.Second
 // such as the API's Service.
 func (s *server) keepEndpoints(ctx context.Context) {
 	b := newBootstrapper(s)
-	e := apiEndpoints{objects: b.objects, port: b.port, members: s.raft.Members,
+	e := apiEndpoints{objects: b.objects, family: dualstack.Family(b.serviceIP), port: b.port, members: s.raft.Members,
 		alive: func(name string) bool { return name == s.cfg.Name || s.aliveNode(pki.RoleServer, name) }}
 	for ctx.Err() == nil {
 		changed := s.pool.Changed()
@@ -42,6 +43,7 @@ func (s *server) keepEndpoints(ctx context.Context) {
 // apiEndpoints writes the EndpointSlice of the API's Service.
 type apiEndpoints struct {
 	objects systemObjects
+	family  corev1.IPFamily
 	port    int32
 	members func() []consensus.Member
 	alive   func(server string) bool
@@ -70,7 +72,7 @@ func (e apiEndpoints) wanted() *discoveryv1.EndpointSlice {
 	slice := &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: apiService,
 			Labels: map[string]string{discoveryv1.LabelServiceName: apiService}},
-		AddressType: discoveryv1.AddressTypeIPv4,
+		AddressType: discoveryv1.AddressType(e.family),
 		Ports:       []discoveryv1.EndpointPort{{Name: &name, Port: &port, Protocol: &protocol}},
 	}
 	for _, m := range e.members() {

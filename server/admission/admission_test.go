@@ -37,7 +37,11 @@ func (current) Linearize(context.Context) error { return nil }
 func newWorld(cidr string, ports admission.PortRange) *world {
 	r := kinds.Builtin()
 	w := &world{store: fsm.New(r.Schema(), 0), kind: r.ByStore("services")}
-	w.alloc = admission.NewServiceAllocator(netip.MustParsePrefix(cidr), ports, w.store, current{})
+	var cidrs []netip.Prefix
+	for text := range strings.SplitSeq(cidr, ",") {
+		cidrs = append(cidrs, netip.MustParsePrefix(text))
+	}
+	w.alloc = admission.NewServiceAllocator(cidrs, ports, w.store, current{})
 	return w
 }
 
@@ -138,7 +142,7 @@ func TestRequestedValues(t *testing.T) {
 		{service("b", "10.0.0.10"), `spec.clusterIPs: Invalid value: ["10.0.0.10"]: failed to allocate IP 10.0.0.10: provided IP is already allocated`},
 		{service("c", "10.0.1.1"), "the provided IP (10.0.1.1) is not in the valid range. The range of valid IPs is 10.0.0.0/24"},
 		{service("c", "10.0.0.255"), "not in the valid range"},
-		{service("c", "x"), "not a valid IP address"},
+		{service("c", "x"), "must be a valid IP address"},
 		{service("c", "10.0.0.1"), "already allocated"},
 		{service("kubernetes", "10.0.0.1"), ""},
 		{service("d", "None"), ""},
@@ -195,7 +199,7 @@ func TestUpdateAddsNoAddress(t *testing.T) {
 	}
 }
 
-// Who asks for two families of addresses is told that there is one, and does not silently get half.
+// A cluster with one family refuses a Service that needs two.
 func TestTwoFamiliesAreRefused(t *testing.T) {
 	w := newWorld("10.0.0.0/24", admission.DefaultNodePorts)
 	both, two := []corev1.IPFamily{corev1.IPv4Protocol, corev1.IPv6Protocol}, []string{"10.0.0.5", "fd00::5"}
@@ -207,8 +211,8 @@ func TestTwoFamiliesAreRefused(t *testing.T) {
 	}{
 		{corev1.IPFamilyPolicySingleStack, two, nil, "must be 'RequireDualStack' or 'PreferDualStack' when multiple cluster IPs are specified"},
 		{corev1.IPFamilyPolicySingleStack, nil, both, "must be 'RequireDualStack' or 'PreferDualStack' when multiple IP families are specified"},
-		{corev1.IPFamilyPolicyPreferDualStack, two, nil, "spec.clusterIPs[1]: Invalid value: not configured on this cluster"},
-		{corev1.IPFamilyPolicyPreferDualStack, nil, both, "spec.ipFamilies[1]: Invalid value: not configured on this cluster"},
+		{corev1.IPFamilyPolicyPreferDualStack, two, nil, "IPv6 is not configured on this cluster"},
+		{corev1.IPFamilyPolicyPreferDualStack, nil, both, "spec.ipFamilies[1]: Invalid value: \"IPv6\": not configured on this cluster"},
 		{corev1.IPFamilyPolicyRequireDualStack, nil, nil, "this cluster is not configured for dual-stack services"},
 		{corev1.IPFamilyPolicyPreferDualStack, nil, both[:1], ""},
 	} {

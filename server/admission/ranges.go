@@ -10,7 +10,7 @@ import (
 // address and, for IPv4, its broadcast address are not among them.
 type addressRange struct {
 	prefix netip.Prefix
-	size   uint64
+	bands
 }
 
 // maxAddresses bounds the search in a wide (IPv6) range.
@@ -30,7 +30,7 @@ func newAddressRange(p netip.Prefix) addressRange {
 	if size <= lost {
 		return addressRange{prefix: p}
 	}
-	return addressRange{prefix: p, size: size - lost}
+	return addressRange{p, bands{size - lost, staticBand(size, 16, 256)}}
 }
 
 // at returns address number i: the network's address plus i plus one.
@@ -47,7 +47,7 @@ func (r addressRange) at(i uint64) netip.Addr {
 
 // contains reports whether a may be asked for.
 func (r addressRange) contains(a netip.Addr) bool {
-	return r.prefix.Contains(a) && a != r.prefix.Addr() && (!a.Is4() || a != r.at(r.size))
+	return r.prefix.Contains(a) && a != r.prefix.Addr() && (!a.Is4() || r.prefix.Contains(a.Next()))
 }
 
 // PortRange is a range of ports, both ends included.
@@ -57,6 +57,39 @@ type PortRange struct{ First, Last int32 }
 var DefaultNodePorts = PortRange{30000, 32767}
 
 func (r PortRange) contains(p int32) bool { return p >= r.First && p <= r.Last }
+
+func (r PortRange) bands() bands {
+	size := uint64(r.Last - r.First + 1)
+	return bands{size, staticBand(size, 32, 128)}
+}
+
+// bands divides the numbers below size. Those below static are handed out last, so that manifests can ask for them.
+type bands struct{ size, static uint64 }
+
+// staticBand returns the size of the static band by Kubernetes' formula.
+func staticBand(size, divisor, most uint64) uint64 {
+	const least = 16
+	if size <= least {
+		return 0
+	}
+	return min(max(least, size/divisor), most)
+}
+
+// sample tries a few random numbers of the dynamic band.
+func (b bands) sample(free func(i uint64) bool) bool {
+	for range min(b.size-b.static, 32) {
+		if free(b.static + rand.Uint64N(b.size-b.static)) {
+			return true
+		}
+	}
+	return false
+}
+
+func (b bands) scanDynamic(free func(i uint64) bool) bool {
+	return scan(b.size-b.static, func(i uint64) bool { return free(b.static + i) })
+}
+
+func (b bands) scanStatic(free func(i uint64) bool) bool { return scan(b.static, free) }
 
 // scan calls free with the numbers below n, each once, from a random start, until it returns true. The start is random
 // so that an address which was just given up is not handed to the next Service at once.

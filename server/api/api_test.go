@@ -138,7 +138,7 @@ func newCluster(t testing.TB, change ...func(*api.Config)) *cluster {
 func newClusterOf(t testing.TB, store *fsm.Store, change ...func(*api.Config)) *cluster {
 	t.Helper()
 	c := &cluster{t: t, store: store, log: &log{store: store, name: "a", self: true}, authz: &byRule{}}
-	services := admission.NewServiceAllocator(netip.MustParsePrefix("10.43.0.0/24"), admission.DefaultNodePorts, store, c.log)
+	services := admission.NewServiceAllocator([]netip.Prefix{netip.MustParsePrefix("10.43.0.0/24")}, admission.DefaultNodePorts, store, c.log)
 	c.cfg = api.Config{
 		Kinds: kinds.Builtin(), Store: storage.New(store, c.log, 0), Leadership: c.log, Auth: byHeader{}, Authz: c.authz,
 		Admission: admission.Chain{Mutating: []admission.Step{

@@ -117,7 +117,7 @@ func validateEndpointAddress(text string, kind discoveryv1.AddressType, path *fi
 	if len(errs) > 0 {
 		return errs
 	}
-	if family := familiesOf([]string{text})[0]; string(family) != string(kind) {
+	if family := FamiliesOf([]string{text})[0]; string(family) != string(kind) {
 		return field.ErrorList{field.Invalid(path, text, "must be a valid "+string(kind)+" address")}
 	}
 	return nil

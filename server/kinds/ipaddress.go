@@ -14,7 +14,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/warnings"
+)
+
+const (
+	// IPAddresses is the kind's name in the store.
+	IPAddresses = "ipaddresses.networking.k8s.io"
+	// IPAllocator is the managed-by label of the IPAddress objects of cluster IPs.
+	IPAllocator = "ipallocator.k8s.io"
 )
 
 func ipAddress() *Kind {
@@ -23,7 +29,6 @@ func ipAddress() *Kind {
 		Resource: "ipaddresses", Singular: "ipaddress", ShortNames: []string{"ip"},
 		New:          func() fsm.Value { return &networkingv1.IPAddress{} },
 		NewList:      func() runtime.Object { return &networkingv1.IPAddressList{} },
-		Warnings:     storedOnly(warnings.NoServiceRanges),
 		Validate:     validateIPAddress,
 		ValidateName: validateAddressName,
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {

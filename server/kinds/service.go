@@ -6,17 +6,21 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/meta"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
-// service leaves the choice of cluster IPs and node ports to the API's allocator, which fills in those that are empty
+// service leaves the choice of families, cluster IPs and node ports to the API's allocator, which fills in those that are empty
 // after Prepare and before Validate; Validate accepts them empty.
 func service() *Kind {
 	gvk := corev1.SchemeGroupVersion.WithKind("Service")
@@ -32,19 +36,18 @@ func service() *Kind {
 		Default:        defaultService,
 		Prepare:        prepareService,
 		Validate:       validateService,
+		ValidateCreate: func(obj fsm.Value) field.ErrorList { return validateSourceAnnotation(obj, nil) },
 		ValidateUpdate: validateServiceUpdate,
 		ValidateName:   apivalidation.NameIsDNSLabel,
 		Subresources: map[string]Subresource{
-			"proxy": proxied[corev1.ServiceProxyOptions]("ServiceProxyOptions"),
-			"status": statusOf(gvk, newBody, func(obj, body *corev1.Service) field.ErrorList {
-				obj.Status = body.Status
-				return nil
-			}),
+			"proxy":  proxied[corev1.ServiceProxyOptions]("ServiceProxyOptions"),
+			"status": statusOf(gvk, newBody, takeServiceStatus),
 		},
 		Fields: func(obj fsm.Value) fields.Set {
 			s := obj.(*corev1.Service)
 			return fields.Set{"spec.clusterIP": s.Spec.ClusterIP, "spec.type": string(s.Spec.Type)}
 		},
+		Indexes: serviceIndexes(),
 		Columns: serviceColumns(),
 		Row:     serviceRow,
 	}
@@ -79,32 +82,22 @@ func defaultService(obj fsm.Value) {
 	if spec.Type == corev1.ServiceTypeLoadBalancer {
 		setPointer(&spec.AllocateLoadBalancerNodePorts, true)
 	}
-	if spec.ClusterIP != "" && len(spec.ClusterIPs) == 0 {
-		spec.ClusterIPs = []string{spec.ClusterIP}
-	}
-	setPointer(&spec.IPFamilyPolicy, corev1.IPFamilyPolicySingleStack)
-	if len(spec.IPFamilies) == 0 {
-		spec.IPFamilies = familiesOf(spec.ClusterIPs)
-	}
 }
 
-// familiesOf are the families of the addresses that a service asks for; IPv4 when it asks for none.
-func familiesOf(addresses []string) []corev1.IPFamily {
-	var families []corev1.IPFamily
+// FamiliesOf returns the families of the valid addresses.
+func FamiliesOf(addresses []string) (families []corev1.IPFamily) {
 	for _, text := range addresses {
-		address, err := netip.ParseAddr(text)
-		switch {
-		case err != nil:
-		case address.Is4():
-			families = append(families, corev1.IPv4Protocol)
-		default:
-			families = append(families, corev1.IPv6Protocol)
+		if a, err := netip.ParseAddr(text); err == nil {
+			families = append(families, dualstack.Family(a))
 		}
 	}
-	if len(families) == 0 {
-		families = []corev1.IPFamily{corev1.IPv4Protocol}
-	}
 	return families
+}
+
+// AllocatesNodePorts reports whether each port of the Service gets a node port unasked.
+func AllocatesNodePorts(spec *corev1.ServiceSpec) bool {
+	return spec.Type == corev1.ServiceTypeNodePort ||
+		spec.Type == corev1.ServiceTypeLoadBalancer && ptr.Deref(spec.AllocateLoadBalancerNodePorts, true)
 }
 
 func externallyAccessible(spec *corev1.ServiceSpec) bool {
@@ -119,67 +112,92 @@ func prepareService(obj, before fsm.Value) {
 	s := obj.(*corev1.Service)
 	if before == nil {
 		s.Status = corev1.ServiceStatus{}
+		NormalizeClusterIPs(&s.Spec, &corev1.ServiceSpec{})
 		return
 	}
 	old := before.(*corev1.Service)
-	s.Status = old.Status
+	s.Status = *old.Status.DeepCopy()
 	if s.Spec.Type != corev1.ServiceTypeLoadBalancer {
 		s.Status.LoadBalancer = corev1.LoadBalancerStatus{}
 	}
-	keepAllocated(&s.Spec, &old.Spec)
+	if s.Spec.Type != old.Spec.Type {
+		meta.RemoveStatusCondition(&s.Status.Conditions, loadbalancer.Condition)
+	}
+	NormalizeClusterIPs(&s.Spec, &old.Spec)
+	keepNodePorts(&s.Spec, &old.Spec)
 	dropAllocated(&s.Spec, &old.Spec)
-	if s.Spec.ClusterIP != old.Spec.ClusterIP && slices.Equal(s.Spec.ClusterIPs, old.Spec.ClusterIPs) {
-		// The client changed the one address without the list, which it may not know.
-		s.Spec.ClusterIPs = nil
-		if s.Spec.ClusterIP != "" {
-			s.Spec.ClusterIPs = []string{s.Spec.ClusterIP}
+}
+
+// NormalizeClusterIPs keeps the addresses and families that an update leaves out, and derives clusterIPs for a client
+// that knows only clusterIP. SingleStack releases the second family. old is empty for a new Service.
+func NormalizeClusterIPs(spec, old *corev1.ServiceSpec) {
+	if spec.Type != corev1.ServiceTypeExternalName && old.Type != corev1.ServiceTypeExternalName {
+		setDefault(&spec.ClusterIP, old.ClusterIP)
+		if len(spec.IPFamilies) == 0 {
+			spec.IPFamilies = slices.Clone(old.IPFamilies)
 		}
+		if old.IPFamilyPolicy != nil {
+			setPointer(&spec.IPFamilyPolicy, *old.IPFamilyPolicy)
+		}
+	}
+	single := ptr.Deref(spec.IPFamilyPolicy, "") == corev1.IPFamilyPolicySingleStack
+	switch {
+	case len(spec.ClusterIPs) > 0 && !slices.Equal(spec.ClusterIPs, old.ClusterIPs): // the client knows the list
+	case spec.ClusterIP == "":
+		spec.ClusterIPs = nil
+	case spec.ClusterIP != old.ClusterIP || single:
+		spec.ClusterIPs = []string{spec.ClusterIP}
+	default:
+		spec.ClusterIPs = slices.Clone(old.ClusterIPs)
+	}
+	if single && len(spec.IPFamilies) > 1 && slices.Equal(spec.IPFamilies, old.IPFamilies) {
+		spec.IPFamilies = spec.IPFamilies[:1:1]
 	}
 }
 
-// keepAllocated copies what was allocated to the old service when the client's replacement leaves it out: manifests
-// do not have it.
-func keepAllocated(spec, old *corev1.ServiceSpec) {
-	if spec.Type != corev1.ServiceTypeExternalName && old.Type != corev1.ServiceTypeExternalName &&
-		spec.ClusterIP == "" && len(spec.ClusterIPs) == 0 {
-		spec.ClusterIP, spec.ClusterIPs = old.ClusterIP, old.ClusterIPs
-		spec.IPFamilies = old.IPFamilies
+// keepNodePorts copies the node ports that an update leaves out. It finds the old port by its name, or else by its number.
+func keepNodePorts(spec, old *corev1.ServiceSpec) {
+	if HealthChecked(spec) {
+		setDefault(&spec.HealthCheckNodePort, old.HealthCheckNodePort)
 	}
-	if !hasNodePorts(spec) || !hasNodePorts(old) {
+	if !AllocatesNodePorts(spec) {
 		return
 	}
 	type target struct {
 		protocol corev1.Protocol
 		port     int32
 	}
-	allocated := map[target]int32{}
+	byName, byNumber, used := map[string]int32{}, map[target]int32{}, map[target]bool{}
 	for _, port := range old.Ports {
-		allocated[target{port.Protocol, port.Port}] = port.NodePort
+		byName[port.Name], byNumber[target{port.Protocol, port.Port}] = port.NodePort, port.NodePort
 	}
-	used := map[int32]bool{}
 	for _, port := range spec.Ports {
-		used[port.NodePort] = true
+		used[target{port.Protocol, port.NodePort}] = true
 	}
-	for i := range spec.Ports {
-		port := &spec.Ports[i]
-		if n := allocated[target{port.Protocol, port.Port}]; port.NodePort == 0 && !used[n] {
-			port.NodePort = n
+	keep := func(port *corev1.ServicePort, n int32) {
+		if port.NodePort == 0 && !used[target{port.Protocol, n}] {
+			port.NodePort, used[target{port.Protocol, n}] = n, true
 		}
 	}
-	setDefault(&spec.HealthCheckNodePort, old.HealthCheckNodePort)
+	for i, port := range spec.Ports {
+		keep(&spec.Ports[i], byName[port.Name])
+	}
+	for i, port := range spec.Ports {
+		keep(&spec.Ports[i], byNumber[target{port.Protocol, port.Port}])
+	}
 }
 
 // dropAllocated clears what the service had and its new type does not have, unless the client changed it too: that
 // would be its mistake, and Validate reports it.
 func dropAllocated(spec, old *corev1.ServiceSpec) {
 	if spec.Type == corev1.ServiceTypeExternalName && old.Type != corev1.ServiceTypeExternalName &&
-		spec.ClusterIP == old.ClusterIP && slices.Equal(spec.ClusterIPs, old.ClusterIPs) {
+		(len(spec.ClusterIPs) == 0 || spec.ClusterIP == old.ClusterIP && slices.Equal(spec.ClusterIPs, old.ClusterIPs)) {
 		spec.ClusterIP, spec.ClusterIPs, spec.IPFamilies, spec.IPFamilyPolicy = "", nil, nil, nil
 		spec.InternalTrafficPolicy = nil
 	}
-	if hasNodePorts(old) && !hasNodePorts(spec) && len(spec.Ports) == len(old.Ports) {
-		for i := range spec.Ports {
-			if spec.Ports[i].NodePort == old.Ports[i].NodePort {
+	if hasNodePorts(old) && !hasNodePorts(spec) {
+		for i, port := range spec.Ports {
+			if slices.ContainsFunc(old.Ports, func(p corev1.ServicePort) bool { return p.NodePort == port.NodePort }) {
 				spec.Ports[i].NodePort = 0
 			}
 		}
@@ -187,7 +205,7 @@ func dropAllocated(spec, old *corev1.ServiceSpec) {
 	if !externallyAccessible(spec) && spec.ExternalTrafficPolicy == old.ExternalTrafficPolicy {
 		spec.ExternalTrafficPolicy = ""
 	}
-	if !healthChecked(spec) && spec.HealthCheckNodePort == old.HealthCheckNodePort {
+	if !HealthChecked(spec) && spec.HealthCheckNodePort == old.HealthCheckNodePort {
 		spec.HealthCheckNodePort = 0
 	}
 	if spec.Type == corev1.ServiceTypeLoadBalancer || old.Type != corev1.ServiceTypeLoadBalancer {

@@ -1,10 +1,15 @@
 package kinds
 
 import (
+	"net/netip"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/loadbalancer"
 )
 
 // validateBalancer checks what only Services of the type LoadBalancer have.
@@ -36,22 +41,61 @@ func validateHealthPort(s *corev1.ServiceSpec, path *field.Path) field.ErrorList
 	switch {
 	case port == 0:
 		return nil
-	case !healthChecked(s):
+	case !HealthChecked(s):
 		return field.ErrorList{field.Invalid(path, port, "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'")}
 	}
 	return invalid(path, port, validation.IsValidPortNum(int(port)))
 }
 
-// healthChecked reports whether balancers ask nodes if they have pods of the Service.
-func healthChecked(s *corev1.ServiceSpec) bool {
+// HealthChecked reports whether balancers ask nodes if they have pods of the Service.
+func HealthChecked(s *corev1.ServiceSpec) bool {
 	return s.Type == corev1.ServiceTypeLoadBalancer && s.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
 }
 
 // validateBalancerUpdate keeps a load balancer with the provider that has begun to serve it.
 func validateBalancerUpdate(s, old *corev1.ServiceSpec, path *field.Path) field.ErrorList {
+	if HealthChecked(s) && old.HealthCheckNodePort != 0 && s.HealthCheckNodePort != old.HealthCheckNodePort {
+		return field.ErrorList{field.Forbidden(path.Child("healthCheckNodePort"), "field is immutable")}
+	}
 	balanced := s.Type == corev1.ServiceTypeLoadBalancer && old.Type == corev1.ServiceTypeLoadBalancer
 	if !balanced || equality.Semantic.DeepEqual(s.LoadBalancerClass, old.LoadBalancerClass) {
 		return nil
 	}
 	return field.ErrorList{field.Invalid(path.Child("loadBalancerClass"), s.LoadBalancerClass, "may not change once set")}
+}
+
+// validateSourceAnnotation checks the annotation that stands for loadBalancerSourceRanges, if it differs from the old one.
+func validateSourceAnnotation(obj fsm.Value, old map[string]string) (errs field.ErrorList) {
+	const key = corev1.AnnotationLoadBalancerSourceRangesKey
+	if value := obj.GetAnnotations()[key]; value != old[key] {
+		for _, cidr := range loadbalancer.SplitList(value) {
+			errs = append(errs, validation.IsValidCIDRForLegacyField(field.NewPath("metadata", "annotations").Key(key), cidr, true, nil)...)
+		}
+	}
+	return errs
+}
+
+// takeServiceStatus defaults and checks a new status.
+func takeServiceStatus(s, body *corev1.Service) (errs field.ErrorList) {
+	s.Status = *body.Status.DeepCopy()
+	ingress, path := s.Status.LoadBalancer.Ingress, field.NewPath("status", "loadBalancer", "ingress")
+	if s.Spec.Type != corev1.ServiceTypeLoadBalancer && len(ingress) > 0 {
+		return field.ErrorList{field.Forbidden(path, "may only be used when `spec.type` is 'LoadBalancer'")}
+	}
+	for i := range ingress {
+		in, at := &ingress[i], path.Index(i)
+		if in.IP != "" {
+			setPointer(&in.IPMode, corev1.LoadBalancerIPModeVIP)
+			errs = append(errs, validation.IsValidIPForLegacyField(at.Child("ip"), in.IP, true, nil)...)
+			errs = append(errs, oneOf(at.Child("ipMode"), *in.IPMode, corev1.LoadBalancerIPModeProxy, corev1.LoadBalancerIPModeVIP)...)
+		} else if in.IPMode != nil {
+			errs = append(errs, field.Forbidden(at.Child("ipMode"), "may not be specified when `ip` is not set"))
+		}
+		if _, err := netip.ParseAddr(in.Hostname); err == nil {
+			errs = append(errs, field.Invalid(at.Child("hostname"), in.Hostname, "must be a DNS name, not an IP address"))
+		} else if in.Hostname != "" {
+			errs = append(errs, invalid(at.Child("hostname"), in.Hostname, validation.IsDNS1123Subdomain(in.Hostname))...)
+		}
+	}
+	return errs
 }

@@ -1,6 +1,8 @@
 package kinds
 
 import (
+	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,8 +14,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
+
+// ServiceCIDRs is the kind's name in the store.
+const ServiceCIDRs = "servicecidrs.networking.k8s.io"
 
 func serviceCIDR() *Kind {
 	gvk := networkingv1.SchemeGroupVersion.WithKind("ServiceCIDR")
@@ -21,9 +25,8 @@ func serviceCIDR() *Kind {
 	return &Kind{
 		GVK:      gvk,
 		Resource: "servicecidrs", Singular: "servicecidr",
-		New:      newBody,
-		NewList:  func() runtime.Object { return &networkingv1.ServiceCIDRList{} },
-		Warnings: storedOnly(warnings.NoServiceRanges),
+		New:     newBody,
+		NewList: func() runtime.Object { return &networkingv1.ServiceCIDRList{} },
 		Prepare: specified[*networkingv1.ServiceCIDR]{
 			start: func(c *networkingv1.ServiceCIDR) { c.Status = networkingv1.ServiceCIDRStatus{} },
 			keep:  func(c, old *networkingv1.ServiceCIDR) { c.Status = old.Status },
@@ -87,4 +90,27 @@ func validateServiceCIDRUpdate(obj, before fsm.Value) field.ErrorList {
 		errs = append(errs, validateCIDRs(cidrs)...)
 	}
 	return errs
+}
+
+// PrefixesOf returns the ranges of a ServiceCIDR.
+func PrefixesOf(cidr *networkingv1.ServiceCIDR) (prefixes []netip.Prefix) {
+	for _, text := range cidr.Spec.CIDRs {
+		if p, err := netip.ParsePrefix(text); err == nil {
+			prefixes = append(prefixes, p)
+		}
+	}
+	return prefixes
+}
+
+// ServiceRanges returns the configured ranges, and then the further ranges of the ServiceCIDRs that are not deleted.
+func ServiceRanges(v fsm.View, configured []netip.Prefix) []netip.Prefix {
+	ranges := slices.Clone(configured)
+	for o := range v.List(ServiceCIDRs, "") {
+		for _, p := range PrefixesOf(o.Value.(*networkingv1.ServiceCIDR)) {
+			if o.Value.GetDeletionTimestamp() == nil && !slices.Contains(configured, p) {
+				ranges = append(ranges, p)
+			}
+		}
+	}
+	return ranges
 }

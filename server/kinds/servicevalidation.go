@@ -33,7 +33,7 @@ func validateService(obj fsm.Value) field.ErrorList {
 	errs = append(errs, validateServicePorts(s, path.Child("ports"))...)
 	errs = append(errs, metav1validation.ValidateLabels(s.Selector, path.Child("selector"))...)
 	errs = append(errs, validateSessionAffinity(s, path)...)
-	errs = append(errs, validateClusterIPs(s, path)...)
+	errs = append(errs, ValidateClusterIPs(s)...)
 	for i, ip := range s.ExternalIPs {
 		errs = append(errs, validateEndpointIP(ip, path.Child("externalIPs").Index(i))...)
 	}
@@ -138,8 +138,10 @@ func validateSessionAffinity(s *corev1.ServiceSpec, path *field.Path) field.Erro
 	return errs
 }
 
-func validateClusterIPs(s *corev1.ServiceSpec, path *field.Path) field.ErrorList {
+// ValidateClusterIPs checks clusterIP, clusterIPs, ipFamilies and ipFamilyPolicy, which may still be incomplete.
+func ValidateClusterIPs(s *corev1.ServiceSpec) field.ErrorList {
 	var errs field.ErrorList
+	path := field.NewPath("spec")
 	families, ips := path.Child("ipFamilies"), path.Child("clusterIPs")
 	for i, family := range s.IPFamilies {
 		errs = append(errs, oneOf(families.Index(i), family, corev1.IPv4Protocol, corev1.IPv6Protocol)...)
@@ -157,6 +159,9 @@ func validateClusterIPs(s *corev1.ServiceSpec, path *field.Path) field.ErrorList
 	if len(s.ClusterIPs) > 2 {
 		errs = append(errs, field.Invalid(ips, s.ClusterIPs, "may only hold up to 2 values"))
 	}
+	if have := FamiliesOf(s.ClusterIPs); len(have) == 2 && have[0] == have[1] {
+		errs = append(errs, field.Invalid(ips, s.ClusterIPs, "may specify no more than one IP for each IP family"))
+	}
 	for i, ip := range s.ClusterIPs {
 		at := ips.Index(i)
 		if ip == corev1.ClusterIPNone {
@@ -167,7 +172,7 @@ func validateClusterIPs(s *corev1.ServiceSpec, path *field.Path) field.ErrorList
 		}
 		bad := validation.IsValidIPForLegacyField(at, ip, true, nil)
 		errs = append(errs, bad...)
-		if len(bad) == 0 && i < len(s.IPFamilies) && familiesOf([]string{ip})[0] != s.IPFamilies[i] {
+		if len(bad) == 0 && i < len(s.IPFamilies) && FamiliesOf([]string{ip})[0] != s.IPFamilies[i] {
 			errs = append(errs, field.Invalid(at, ip, fmt.Sprintf("expected an %s value as indicated by `ipFamilies[%d]`", s.IPFamilies[i], i)))
 		}
 	}
@@ -224,22 +229,19 @@ func validateEndpointIP(text string, path *field.Path) field.ErrorList {
 
 func validateServiceUpdate(obj, before fsm.Value) field.ErrorList {
 	s, old, path := &obj.(*corev1.Service).Spec, &before.(*corev1.Service).Spec, field.NewPath("spec")
-	return append(validateBalancerUpdate(s, old, path), validateAddressUpdate(s, old, path.Child("clusterIPs").Index(0))...)
+	return slices.Concat(validateBalancerUpdate(s, old, path), validateAddressUpdate(s, old, path.Child("clusterIPs")),
+		validateSourceAnnotation(obj, before.GetAnnotations()))
 }
 
 func validateAddressUpdate(s, old *corev1.ServiceSpec, path *field.Path) field.ErrorList {
 	if s.Type == corev1.ServiceTypeExternalName || old.Type == corev1.ServiceTypeExternalName {
 		return nil
 	}
-	// A Service without an address may get one. An assigned address does not change.
-	if len(old.ClusterIPs) == 0 || slices.Equal(s.ClusterIPs, old.ClusterIPs) {
-		return nil
-	}
-	switch {
-	case len(s.ClusterIPs) == 0:
-		return field.ErrorList{field.Invalid(path, s.ClusterIPs, "primary clusterIP can not be unset")}
-	case s.ClusterIPs[0] != old.ClusterIPs[0]:
-		return field.ErrorList{field.Invalid(path, s.ClusterIPs, "may not change once set")}
+	// A Service may get and release a second address. An assigned address does not change, and so neither does its family.
+	for i := range min(len(s.ClusterIPs), len(old.ClusterIPs)) {
+		if s.ClusterIPs[i] != old.ClusterIPs[i] {
+			return field.ErrorList{field.Invalid(path.Index(i), s.ClusterIPs, "may not change once set")}
+		}
 	}
 	return nil
 }

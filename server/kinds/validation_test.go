@@ -70,7 +70,7 @@ func TestValidation(t *testing.T) {
 			[]string{`spec.type: Unsupported value: "Magic": supported values: "ClusterIP", "ExternalName", "LoadBalancer", "NodePort"`}},
 		{"external name", "services", serviceWith("type: ExternalName, externalName: db.example.com"), nil},
 		{"external name missing", "services", serviceWith("type: ExternalName"), []string{"spec.externalName: Required value"}},
-		{"addresses", "services", serviceWith("clusterIP: 10.0.0.x, ports: [{port: 80}]"),
+		{"addresses", "services", serviceWith("clusterIP: 10.0.0.x, clusterIPs: [10.0.0.x], ports: [{port: 80}]"),
 			[]string{`spec.clusterIPs[0]: Invalid value: "10.0.0.x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)`}},
 		{"external loopback", "services", serviceWith("externalIPs: [127.0.0.1], ports: [{port: 80}]"),
 			[]string{`spec.externalIPs[0]: Invalid value: "127.0.0.1": may not be in the loopback range (127.0.0.0/8, ::1/128)`}},

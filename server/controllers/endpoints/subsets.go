@@ -39,7 +39,9 @@ func desired(v fsm.View, s *corev1.Service) *corev1.Endpoints {
 	}
 	byPorts := map[string]*corev1.EndpointSubset{}
 	for o := range v.ByIndex(endpointSlices, "service", s.Namespace+"/"+s.Name) {
-		if slice := o.Value.(*discoveryv1.EndpointSlice); ofAPI(s) || slice.Labels[discoveryv1.LabelManagedBy] == slicesManagedBy {
+		slice := o.Value.(*discoveryv1.EndpointSlice)
+		secondary := slices.Index(s.Spec.IPFamilies, corev1.IPFamily(slice.AddressType)) > 0 // Endpoints have one family
+		if !secondary && (ofAPI(s) || slice.Labels[discoveryv1.LabelManagedBy] == slicesManagedBy) {
 			add(byPorts, slice)
 		}
 	}

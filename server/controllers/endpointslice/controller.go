@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 const (
@@ -41,16 +42,18 @@ func service(_ fsm.View, o *fsm.Object) []fsm.Key {
 
 func selectingServices(v fsm.View, o *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
-	for s := range v.List("services", o.Namespace) {
-		if selects(s.Value.(*corev1.Service), o.Value.GetLabels()) {
-			keys = append(keys, s.Key)
+	for key, value := range o.Value.GetLabels() {
+		for s := range v.ByIndex("services", kinds.BySelector, kinds.SelectorValue(o.Namespace, key, value)) {
+			if selects(s.Value.(*corev1.Service), o.Value.GetLabels()) {
+				keys = append(keys, s.Key)
+			}
 		}
 	}
 	return keys
 }
 
 // selects reports whether the Service's pods are ours to find and this is one of them. It is asked for every pod of the
-// namespace and every Service, so it makes no selector.
+// namespace, so it makes no selector.
 func selects(s *corev1.Service, set map[string]string) bool {
 	if !finds(s) {
 		return false

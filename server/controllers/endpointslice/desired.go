@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -14,34 +15,56 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
 // maxEndpoints is how many endpoints one slice holds, as in Kubernetes.
 const maxEndpoints = 100
 
-// group is the pods in which the Service's ports come to the same numbers.
+// group is the addresses of one family of the pods in which the Service's ports come to the same numbers.
 type group struct {
-	key   string // the ports' JSON
-	ports []discoveryv1.EndpointPort
-	eps   []discoveryv1.Endpoint
+	family corev1.IPFamily
+	key    string // the ports' JSON
+	ports  []discoveryv1.EndpointPort
+	eps    []discoveryv1.Endpoint
 }
 
 // desired returns the slices that the Service should have. An endpoint stays in the slice that it is in, so that a pod
 // that comes or goes changes one slice. A Service without endpoints has one empty slice, which says just that.
 func desired(v fsm.View, s *corev1.Service, present map[string]*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice {
 	var out []*discoveryv1.EndpointSlice
-	for _, g := range groups(v, s) {
-		out = append(out, g.pack(s, present)...)
+	families := s.Spec.IPFamilies
+	if len(families) == 0 { // the Service has not passed the allocator
+		families = []corev1.IPFamily{corev1.IPv4Protocol}
+	}
+	for _, family := range families {
+		for _, g := range groups(v, s, family) {
+			out = append(out, g.pack(s, present)...)
+		}
 	}
 	return out
 }
 
-func groups(v fsm.View, s *corev1.Service) []*group {
+// podIP returns the pod's address of the family, or "".
+func podIP(pod *corev1.Pod, family corev1.IPFamily) string {
+	for _, ip := range append([]corev1.PodIP{{IP: pod.Status.PodIP}}, pod.Status.PodIPs...) {
+		if a, err := netip.ParseAddr(ip.IP); err == nil && dualstack.Family(a) == family {
+			return a.String()
+		}
+	}
+	return ""
+}
+
+func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 	byKey := map[string]*group{}
 	for o := range v.List("pods", s.Namespace) {
 		pod := o.Value.(*corev1.Pod)
-		if !selects(s, pod.Labels) || pod.Status.PodIP == "" || podutil.Ended(pod) {
+		if !selects(s, pod.Labels) || podutil.Ended(pod) {
+			continue
+		}
+		ip := podIP(pod, family)
+		if ip == "" {
 			continue
 		}
 		ports := resolve(s, pod)
@@ -51,13 +74,13 @@ func groups(v fsm.View, s *corev1.Service) []*group {
 		}
 		g, ok := byKey[string(data)]
 		if !ok {
-			g = &group{key: string(data), ports: ports}
+			g = &group{family: family, key: string(data), ports: ports}
 			byKey[g.key] = g
 		}
-		g.eps = append(g.eps, endpoint(v, s, pod))
+		g.eps = append(g.eps, endpoint(v, s, pod, ip))
 	}
 	if len(byKey) == 0 {
-		return []*group{{}}
+		return []*group{{family: family}}
 	}
 	return slices.SortedFunc(maps.Values(byKey), func(a, b *group) int { return strings.Compare(a.key, b.key) })
 }
@@ -71,7 +94,7 @@ func (g *group) pack(s *corev1.Service, present map[string]*discoveryv1.Endpoint
 	}
 	var out []*discoveryv1.EndpointSlice
 	for n := 0; len(out) <= len(g.eps)/maxEndpoints+len(present); n++ {
-		next := newSlice(s, g.ports, g.key, n)
+		next := g.newSlice(s, n)
 		if have := present[next.Name]; have != nil {
 			next.Endpoints = g.kept(have, left)
 		}
@@ -87,7 +110,7 @@ func (g *group) pack(s *corev1.Service, present map[string]*discoveryv1.Endpoint
 	}
 	out = slices.DeleteFunc(out, func(slice *discoveryv1.EndpointSlice) bool { return len(slice.Endpoints) == 0 })
 	if len(out) == 0 {
-		out = append(out, newSlice(s, nil, g.key, 0))
+		out = append(out, g.newSlice(s, 0))
 	}
 	return out
 }
@@ -141,11 +164,11 @@ func target(p corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
 	return 0, false
 }
 
-func endpoint(v fsm.View, s *corev1.Service, pod *corev1.Pod) discoveryv1.Endpoint {
+func endpoint(v fsm.View, s *corev1.Service, pod *corev1.Pod, ip string) discoveryv1.Endpoint {
 	serving, terminating := podutil.Ready(pod), pod.DeletionTimestamp != nil
 	ready := s.Spec.PublishNotReadyAddresses || (serving && !terminating)
 	e := discoveryv1.Endpoint{
-		Addresses:  []string{pod.Status.PodIP},
+		Addresses:  []string{ip},
 		Conditions: discoveryv1.EndpointConditions{Ready: &ready, Serving: &serving, Terminating: &terminating},
 		TargetRef:  &corev1.ObjectReference{Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID},
 	}
@@ -190,10 +213,13 @@ func hints(s *corev1.Service, e *discoveryv1.Endpoint) *discoveryv1.EndpointHint
 	return &h
 }
 
-// newSlice makes the n-th slice of the group of key, without endpoints yet.
-func newSlice(s *corev1.Service, ports []discoveryv1.EndpointPort, key string, n int) *discoveryv1.EndpointSlice {
+// newSlice makes the n-th slice of the group, without endpoints yet.
+func (g *group) newSlice(s *corev1.Service, n int) *discoveryv1.EndpointSlice {
 	h := fnv.New32a()
-	fmt.Fprintf(h, "%s %s %d", s.UID, key, n)
+	fmt.Fprintf(h, "%s %s %d", s.UID, g.key, n)
+	if g.family != corev1.IPv4Protocol { // IPv4 slices have the names that older servers give them
+		fmt.Fprint(h, g.family)
+	}
 	l := maps.Clone(s.Labels)
 	if l == nil {
 		l = map[string]string{}
@@ -207,7 +233,7 @@ func newSlice(s *corev1.Service, ports []discoveryv1.EndpointPort, key string, n
 			Name: fmt.Sprintf("%s-%08x", s.Name, h.Sum32()), GenerateName: s.Name + "-", Namespace: s.Namespace,
 			Labels: l, OwnerReferences: []metav1.OwnerReference{owner(s)},
 		},
-		AddressType: discoveryv1.AddressTypeIPv4,
-		Ports:       ports,
+		AddressType: discoveryv1.AddressType(g.family),
+		Ports:       g.ports,
 	}
 }

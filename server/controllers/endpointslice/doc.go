@@ -1,7 +1,8 @@
 // Package endpointslice maintains the EndpointSlices of every Service that has a selector.
 //
 // A plan groups the Service's pods by port numbers, because named target ports may differ between pods. A slice holds at
-// most 100 endpoints. A Service without pods has one empty slice. Slices of users and other controllers are left alone.
+// most 100 endpoints. Each of the Service's families has its own slices, and at least an empty one.
+// Slices of users and other controllers are left alone.
 //
 // The controller holds no state.
 package endpointslice

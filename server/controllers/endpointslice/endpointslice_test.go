@@ -258,3 +258,23 @@ func TestManyEndpoints(t *testing.T) {
 		t.Errorf("%d endpoints", n)
 	}
 }
+
+func TestEachFamilyHasItsSlices(t *testing.T) {
+	w := newWorld(t, func(s *corev1.Service) {
+		s.Spec.IPFamilies = []corev1.IPFamily{corev1.IPv6Protocol, corev1.IPv4Protocol}
+	})
+	w.pod("both", "10.42.0.1", 80, true)
+	w.pod("four", "10.42.0.2", 80, true)
+	w.status("both", func(p *corev1.Pod) { p.Status.PodIPs = []corev1.PodIP{{IP: "10.42.0.1"}, {IP: "fd00::1"}} })
+	got := map[discoveryv1.AddressType]int{}
+	for _, slice := range w.settle() {
+		got[slice.AddressType] += len(slice.Endpoints)
+	}
+	if got["IPv4"] != 2 || got["IPv6"] != 1 {
+		t.Errorf("endpoints by family: %v", got)
+	}
+	ct.Edit(w.Cluster, "web", func(s *corev1.Service) { s.Spec.IPFamilyPolicy = new(corev1.IPFamilyPolicySingleStack) })
+	if left := w.settle(); len(left) != 1 || left[0].Endpoints[0].Addresses[0] != "fd00::1" {
+		t.Errorf("with one family: %v", left)
+	}
+}

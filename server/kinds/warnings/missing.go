@@ -7,5 +7,4 @@ const (
 	NoCSI             = "Holt stores this object but does not call CSI drivers: use the default StorageClass for volumes"
 	NoDevices         = "Holt stores this object but does not allocate devices to pods"
 	NoFlowControl     = "Holt stores this object but does not use it: the API is shared equally among users"
-	NoServiceRanges   = "Holt stores this object but does not use it: Services get their addresses from --service-cidr"
 )

@@ -1,0 +1,31 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// LoadBalancerRanges refuses mistakes in the ConfigMap of the ranges.
+func LoadBalancerRanges(pods []netip.Prefix) Step {
+	return func(_ context.Context, a *Attributes) error {
+		m, ok := a.Object.(*corev1.ConfigMap)
+		if !ok || a.Operation == Delete || m.Namespace != metav1.NamespaceSystem || m.Name != loadbalancer.RangesConfigMap {
+			return nil
+		}
+		ranges, err := loadbalancer.ParseRanges(m.Data)
+		if err = cmp.Or(err, loadbalancer.CheckOverlap(ranges, kinds.ServiceRanges(a.View, pods))); err == nil {
+			return nil
+		}
+		return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), m.Name,
+			field.ErrorList{field.Invalid(field.NewPath("data"), field.OmitValueType{}, err.Error())})
+	}
+}
