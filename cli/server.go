@@ -17,6 +17,7 @@ func newServer() *cobra.Command {
 	var c server.Config
 	var n nodeFlags
 	var agentConfig string
+	var balancers balancerFlags
 	var withAgent bool
 	cmd := &cobra.Command{
 		Use:   "server",
@@ -40,6 +41,9 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 			}
 			c.Join, c.GossipPort, c.Log, c.Ready = n.join, n.gossipPort, n.logger(cmd), notifyReady
 			c.Version = version
+			if err := balancers.apply(&c); err != nil {
+				return err
+			}
 			if !withAgent {
 				if agentConfig != "" {
 					return errors.New("--agent-config needs --agent")
@@ -78,6 +82,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	f.DurationVar(&c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval, "time between snapshots of the state on this server's disk; 0 for none")
 	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "how many of these snapshots are kept")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "folder of these snapshots (default: snapshots in data-dir)")
+	balancers.add(cmd)
 	addAudit(cmd, &c)
 	return cmd
 }

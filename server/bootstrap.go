@@ -18,9 +18,11 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/aggregator"
+	"github.com/holt-project/holt/server/controllers/servicecidr"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/membership"
@@ -54,16 +56,16 @@ type bootstrapper struct {
 	objects systemObjects
 	keys    *encryption.Holder
 	// initial holds the new cluster's CA and tokens until they are stored. initialFile is their source, for errors.
-	initial     *atomic.Pointer[initialCluster]
-	initialFile string
-	serviceCIDR netip.Prefix
-	serviceIP   netip.Addr // of the API
-	port        int32
+	initial      *atomic.Pointer[initialCluster]
+	initialFile  string
+	serviceCIDRs dualstack.Prefixes
+	serviceIP    netip.Addr // of the API
+	port         int32
 }
 
 func newBootstrapper(s *server) *bootstrapper {
 	return &bootstrapper{objects: newSystemObjects(s), keys: s.keys, initial: &s.initial, initialFile: s.cfg.path(bootstrapFile),
-		serviceCIDR: s.cfg.ServiceCIDR, serviceIP: s.cfg.serviceAddress(KubernetesAddress), port: int32(s.cfg.Port)}
+		serviceCIDRs: s.cfg.serviceCIDRs(), serviceIP: s.cfg.serviceAddress(KubernetesAddress), port: int32(s.cfg.Port)}
 }
 
 // ensure creates the missing objects in one proposal.
@@ -92,8 +94,8 @@ func (b *bootstrapper) ensure(ctx context.Context) error {
 
 func (b *bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 	objs := []fsm.Value{&networkingv1.ServiceCIDR{
-		ObjectMeta: metav1.ObjectMeta{Name: apiService},
-		Spec:       networkingv1.ServiceCIDRSpec{CIDRs: []string{b.serviceCIDR.String()}},
+		ObjectMeta: metav1.ObjectMeta{Name: apiService, Finalizers: []string{servicecidr.Finalizer}},
+		Spec:       networkingv1.ServiceCIDRSpec{CIDRs: b.serviceCIDRs.Strings()},
 	}}
 	objs = append(objs, kinds.Initial()...)
 	for _, name := range []string{metav1.NamespaceDefault, metav1.NamespaceSystem, metav1.NamespacePublic, corev1.NamespaceNodeLease} {
@@ -132,15 +134,14 @@ func (b *bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 	return objs, nil
 }
 
-// createOp creates the ServiceCIDR as ready, because addresses are allocated from the configuration, not from the object.
+// createOp creates the ServiceCIDR as ready, because the controllers start later.
 func (b *bootstrapper) createOp(obj fsm.Value) (fsm.Op, error) {
 	op, err := b.objects.createOp(obj)
 	cidr, ok := obj.(*networkingv1.ServiceCIDR)
 	if err != nil || !ok {
 		return op, err
 	}
-	cidr.Status.Conditions = []metav1.Condition{{Type: networkingv1.ServiceCIDRConditionReady, Status: metav1.ConditionTrue,
-		LastTransitionTime: cidr.CreationTimestamp, Message: "Kubernetes Service CIDR is ready"}}
+	cidr.Status.Conditions = []metav1.Condition{servicecidr.Ready(cidr, cidr.CreationTimestamp.Time)}
 	return writepath.CreateOp(b.objects.kinds.Of(cidr), cidr)
 }
 
@@ -151,6 +152,7 @@ func (b *bootstrapper) service() *corev1.Service {
 			Labels: map[string]string{"component": "apiserver", "provider": "kubernetes"}},
 		Spec: corev1.ServiceSpec{
 			ClusterIP: ip, ClusterIPs: []string{ip}, Type: corev1.ServiceTypeClusterIP,
+			IPFamilies: []corev1.IPFamily{dualstack.Family(b.serviceIP)}, IPFamilyPolicy: new(corev1.IPFamilyPolicySingleStack),
 			Ports: []corev1.ServicePort{{Name: "https", Protocol: corev1.ProtocolTCP, Port: 443,
 				TargetPort: intstr.FromInt32(b.port)}},
 		},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/keyring"
 )
@@ -42,6 +43,10 @@ type Config struct {
 	ClusterCIDR, ServiceCIDR netip.Prefix
 	// SecondaryClusterCIDR and SecondaryServiceCIDR are ranges of the other IP family. They make the cluster dual-stack.
 	SecondaryClusterCIDR, SecondaryServiceCIDR netip.Prefix
+	// LoadBalancerRanges have the addresses for Services of the type LoadBalancer. NoLoadBalancers leaves these Services
+	// to other programs.
+	LoadBalancerRanges []loadbalancer.Range
+	NoLoadBalancers    bool
 	// UnreachableSeconds is how long pods with a controller stay on a lost node by default.
 	UnreachableSeconds int64
 	// SnapshotInterval is the time between two scheduled snapshots, of which the newest SnapshotKeep stay in SnapshotDir,
@@ -112,7 +117,7 @@ func (c *Config) validate() error {
 	if c.SnapshotDir == "" {
 		c.SnapshotDir = c.path("snapshots")
 	}
-	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses())
+	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(), validateLoadBalancers(c))
 	c.Join = slices.Clone(c.Join)
 	for i, s := range c.Join {
 		url, err := join.URL(s)

@@ -256,6 +256,7 @@ var controllerSiblings = map[string][]string{
 	"server/controllers/cronjob":                 {"server/controllers/jobutil"},
 	"server/controllers/job":                     {"server/controllers/jobutil", "server/controllers/podutil"},
 	"server/controllers/nodelifecycle":           {"server/controllers/podutil"},
+	"server/controllers/loadbalancer":            {"server/controllers/portclaim"},
 	"server/controllers/podgc":                   {"server/controllers/podutil"},
 	"server/controllers/replicaset":              {"server/controllers/podutil"},
 	"server/controllers/ttlafterfinished":        {"server/controllers/jobutil"},

@@ -1,0 +1,161 @@
+package loadbalancer
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
+	lb "github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// addressPool hands out the addresses of the ranges during one plan.
+type addressPool struct {
+	ranges    []lb.Range
+	holders   map[netip.Addr]*corev1.Service
+	requested map[netip.Addr]bool
+	machines  func() map[string]bool  // the addresses of nodes and servers
+	cursors   map[lb.Range]netip.Addr // where the search of a range goes on
+}
+
+func newAddressPool(v fsm.View, ranges []lb.Range, virtualIP netip.Addr, all []*corev1.Service) *addressPool {
+	p := &addressPool{ranges: ranges, holders: map[netip.Addr]*corev1.Service{}, requested: map[netip.Addr]bool{},
+		cursors: map[lb.Range]netip.Addr{}, machines: sync.OnceValue(func() map[string]bool { return machines(v, virtualIP) })}
+	for _, svc := range all {
+		for _, a := range statusAddresses(svc) {
+			p.holders[a] = cmp.Or(p.holders[a], svc)
+		}
+		addresses, _ := requests(svc) // assign reports the mistake
+		for _, a := range addresses {
+			p.requested[a] = true
+		}
+	}
+	return p
+}
+
+func machines(v fsm.View, virtualIP netip.Addr) map[string]bool {
+	used := map[string]bool{virtualIP.String(): true}
+	for o := range v.List("nodes", "") {
+		for _, a := range o.Value.(*corev1.Node).Status.Addresses {
+			used[a.Address] = true
+		}
+	}
+	for o := range v.ByIndex(endpointSlices, kinds.ByService, "default/kubernetes") {
+		for _, e := range o.Value.(*discoveryv1.EndpointSlice).Endpoints {
+			used[e.Addresses[0]] = true
+		}
+	}
+	return used
+}
+
+// requests returns the addresses that the Service asks for. ok is false unless each has another of the Service's families.
+func requests(svc *corev1.Service) (addresses []netip.Addr, ok bool) {
+	for _, text := range lb.SplitList(cmp.Or(svc.Annotations[lb.AddressesAnnotation], svc.Spec.LoadBalancerIP)) {
+		a, err := netip.ParseAddr(text)
+		family := dualstack.Family(a)
+		if err != nil || !slices.Contains(svc.Spec.IPFamilies, family) || ofFamily(addresses, family).IsValid() {
+			return nil, false
+		}
+		addresses = append(addresses, a)
+	}
+	return addresses, true
+}
+
+// ofFamily returns the first address of the family, or the zero address.
+func ofFamily(addresses []netip.Addr, family corev1.IPFamily) netip.Addr {
+	for _, a := range addresses {
+		if dualstack.Family(a) == family {
+			return a
+		}
+	}
+	return netip.Addr{}
+}
+
+// serves reports whether the Service needs addresses of its own instead of the nodes' addresses.
+func (p *addressPool) serves(svc *corev1.Service) bool {
+	if metav1.HasAnnotation(svc.ObjectMeta, lb.NodesAnnotation) {
+		return true
+	}
+	name := svc.Annotations[lb.RangeAnnotation]
+	return name != lb.NodesRange && (len(p.ranges) > 0 || len(lb.Announced(svc)) > 0 ||
+		cmp.Or(name, svc.Annotations[lb.AddressesAnnotation], svc.Spec.LoadBalancerIP) != "")
+}
+
+// assign finds an address for each family. A Service keeps an address that cannot be replaced, so that a mistyped
+// request or a server without the flag takes nothing offline.
+func (p *addressPool) assign(svc *corev1.Service) decision {
+	wanted, valid := requests(svc)
+	have := slices.DeleteFunc(lb.Announced(svc), func(a netip.Addr) bool { return p.holders[a] != svc })
+	if !valid {
+		d := refusal("InvalidAddress", "The annotation %s or spec.loadBalancerIP must have at most one address for each of the families %v.",
+			lb.AddressesAnnotation, svc.Spec.IPFamilies)
+		d.ingress = ingressOf(have, nil)
+		return d
+	}
+	d := decision{status: metav1.ConditionTrue, reason: "AddressAssigned", text: "The Service has addresses of its own."}
+	var addresses []netip.Addr
+	for i, family := range svc.Spec.IPFamilies {
+		old, request := ofFamily(have, family), ofFamily(wanted, family)
+		a, failure := p.choose(svc, family, old, request)
+		optional := ptr.Deref(svc.Spec.IPFamilyPolicy, "") == corev1.IPFamilyPolicyPreferDualStack && !request.IsValid() &&
+			(len(addresses) > 0 || i+1 < len(svc.Spec.IPFamilies))
+		if !a.IsValid() && !optional {
+			d = failure
+		}
+		if a = cmp.Or(a, old); a.IsValid() {
+			addresses, p.holders[a] = append(addresses, a), svc
+		}
+	}
+	d.ingress = ingressOf(addresses, nil)
+	return d
+}
+
+// choose returns the Service's address of one family, or the zero address and the reason. old and request may be zero.
+func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, request netip.Addr) (a netip.Addr, failure decision) {
+	name := svc.Annotations[lb.RangeAnnotation]
+	ranges := slices.DeleteFunc(slices.Clone(p.ranges), func(r lb.Range) bool {
+		return dualstack.Family(r.First) != family || name != "" && r.Name != name
+	})
+	preferred := cmp.Or(request, old)
+	inRange := slices.ContainsFunc(ranges, func(r lb.Range) bool { return r.Contains(preferred) })
+	switch holder := p.holders[request]; {
+	case len(ranges) == 0:
+		return a, refusal("NoRange", "There is no %s range named %.63q. Add it to the ConfigMap kube-system/%s, or to --load-balancer-range on all servers.",
+			family, cmp.Or(name, lb.DefaultRange), lb.RangesConfigMap)
+	case inRange && preferred == old:
+		return old, failure
+	case !request.IsValid():
+		return p.anyOf(ranges, name), refusal("RangeFull", "The Service's ranges have no free %s address. Add a range or delete a Service.", family)
+	case !inRange:
+		return a, refusal("AddressNotInRange", "%s is outside the ranges that the Service may use. Ask for another address or add a range.", request)
+	case p.machines()[request.String()]:
+		return a, refusal("AddressInUse", "%s belongs to a node or a server. Ask for another address.", request)
+	case holder != nil:
+		return a, refusal("AddressInUse", "%s belongs to Service %s/%s. Ask for another address.", request, holder.Namespace, holder.Name)
+	}
+	return request, failure
+}
+
+// anyOf returns the lowest free address, or the zero address. If there is a default range, other ranges need their name.
+func (p *addressPool) anyOf(ranges []lb.Range, name string) netip.Addr {
+	onlyDefault := name == "" && slices.ContainsFunc(p.ranges, func(r lb.Range) bool { return r.Name == lb.DefaultRange })
+	for _, r := range ranges {
+		if onlyDefault && r.Name != lb.DefaultRange {
+			continue
+		}
+		for a := cmp.Or(p.cursors[r], r.First); r.Contains(a); a = a.Next() {
+			if p.cursors[r] = a; p.holders[a] == nil && !p.requested[a] && !p.machines()[a.String()] {
+				return a
+			}
+		}
+	}
+	return netip.Addr{}
+}

@@ -1,0 +1,189 @@
+package loadbalancer
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	lb "github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/portclaim"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+const (
+	services       = "services"
+	endpointSlices = "endpointslices.discovery.k8s.io"
+	// cloudFinalizer marks a Service for which a cloud's controller makes a load balancer.
+	cloudFinalizer = "service.kubernetes.io/load-balancer-cleanup"
+)
+
+// Config has the settings of the controller.
+type Config struct {
+	// Off takes back all addresses that the controller has given.
+	Off bool
+	// Ranges are those of the flags.
+	Ranges []lb.Range
+	// VirtualIP is the address of the API, if it has one.
+	VirtualIP netip.Addr
+	Reserved  portclaim.Reserved
+	Sites     []portclaim.Sites
+}
+
+// New returns the controller.
+func New(c Config) controllers.Controller {
+	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{
+		services: func(_ fsm.View, o *fsm.Object) []fsm.Key {
+			return allIf(o.Value.(*corev1.Service).Spec.Type == corev1.ServiceTypeLoadBalancer)
+		},
+		"configmaps": func(_ fsm.View, o *fsm.Object) []fsm.Key { return allIf(o.Key == portclaim.RangesKey) },
+		"nodes":      ifAnyWithoutOwnAddress,
+		endpointSlices: func(v fsm.View, o *fsm.Object) []fsm.Key {
+			s, ok := v.Get(fsm.Key{Resource: services, Namespace: o.Namespace, Name: o.Value.GetLabels()[discoveryv1.LabelServiceName]})
+			return allIf(ok && kinds.HealthChecked(&s.Value.(*corev1.Service).Spec) && len(lb.HeldPorts(s.Value.(*corev1.Service))) > 0)
+		},
+	}
+	for _, sites := range c.Sites {
+		for _, resource := range sites.Resources {
+			own := watches[resource]
+			watches[resource] = func(v fsm.View, o *fsm.Object) []fsm.Key {
+				if keys := ifAnyWithoutOwnAddress(v, o); keys != nil || own == nil {
+					return keys
+				}
+				return own(v, o)
+			}
+		}
+	}
+	return controllers.Controller{Name: "service-lb-controller", Watches: watches, Plan: c.plan}
+}
+
+// allIf returns the controller's only key if dirty is true.
+func allIf(dirty bool) []fsm.Key {
+	if !dirty {
+		return nil
+	}
+	return []fsm.Key{{Resource: services}}
+}
+
+func ifAnyWithoutOwnAddress(v fsm.View, _ *fsm.Object) []fsm.Key {
+	for range v.ByIndex(services, kinds.ByBalancer, kinds.NoOwnAddress) {
+		return allIf(true)
+	}
+	return nil
+}
+
+// decision is the status that a Service should have. The zero value removes the addresses and the condition.
+type decision struct {
+	ingress      []corev1.LoadBalancerIngress
+	status       metav1.ConditionStatus
+	reason, text string
+}
+
+func refusal(reason, format string, args ...any) decision {
+	return decision{status: metav1.ConditionFalse, reason: reason, text: fmt.Sprintf(format, args...)}
+}
+
+func (c Config) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) {
+	all := byAge(v, now)
+	addresses := newAddressPool(v, portclaim.Ranges(v, c.Ranges), c.VirtualIP, all)
+	ports := portPool{view: v, reserved: c.Reserved, sites: c.Sites, given: map[lb.Port]portclaim.Claim{}}
+	for _, svc := range all {
+		condition := meta.FindStatusCondition(svc.Status.Conditions, lb.Condition)
+		var d decision
+		switch {
+		case condition == nil && len(svc.Status.LoadBalancer.Ingress) > 0, condition != nil && condition.Status == metav1.ConditionUnknown:
+			continue
+		case condition != nil && !lb.Owned(svc):
+			d = decision{svc.Status.LoadBalancer.Ingress, metav1.ConditionUnknown, "OtherController",
+				"Another program has changed the status, so Holt leaves this Service alone. Empty the status to give it back."}
+		case c.Off || svc.Spec.LoadBalancerClass != nil || slices.Contains(svc.Finalizers, cloudFinalizer):
+		case addresses.serves(svc):
+			d = addresses.assign(svc)
+		default:
+			d = ports.assign(svc, claimedSince(svc, now))
+		}
+		d.write(&p, svc, now)
+	}
+	return p
+}
+
+// byAge returns all load balancers, the oldest claim first.
+func byAge(v fsm.View, now time.Time) []*corev1.Service {
+	objects := slices.Collect(v.ByIndex(services, kinds.ByBalancer, kinds.OwnAddress))
+	objects = slices.AppendSeq(objects, v.ByIndex(services, kinds.ByBalancer, kinds.NoOwnAddress))
+	slices.SortFunc(objects, func(a, b *fsm.Object) int {
+		return cmp.Or(claimedSince(a.Value.(*corev1.Service), now).Compare(claimedSince(b.Value.(*corev1.Service), now)),
+			cmp.Compare(a.Revision, b.Revision)) // the times have whole seconds
+	})
+	all := make([]*corev1.Service, len(objects))
+	for i, o := range objects {
+		all[i] = o.Value.(*corev1.Service)
+	}
+	return all
+}
+
+// claimedSince returns the time since which the Service wants what it lacks. An edit of a served Service is a new claim.
+func claimedSince(svc *corev1.Service, now time.Time) time.Time {
+	switch c := meta.FindStatusCondition(svc.Status.Conditions, lb.Condition); {
+	case c == nil:
+		return svc.CreationTimestamp.Time
+	case c.Status == metav1.ConditionFalse:
+		return c.LastTransitionTime.Time
+	}
+	return now
+}
+
+// write plans the status, if it differs.
+func (d decision) write(p *controllers.Plan, svc *corev1.Service, now time.Time) {
+	c := metav1.Condition{Type: lb.Condition, Status: d.status, Reason: d.reason, Message: lb.Message(d.text, d.ingress),
+		LastTransitionTime: metav1.NewTime(now)}
+	event := corev1.EventTypeNormal
+	switch d.status {
+	case metav1.ConditionFalse:
+		c.LastTransitionTime.Time, event = claimedSince(svc, now), corev1.EventTypeWarning
+	case metav1.ConditionUnknown:
+		c.Message = d.text // the addresses are not Holt's
+	}
+	conditions := slices.Clone(svc.Status.Conditions)
+	var changed bool
+	if d.status == "" {
+		changed = meta.RemoveStatusCondition(&conditions, lb.Condition)
+	} else {
+		changed = meta.SetStatusCondition(&conditions, c)
+	}
+	if !changed && equality.Semantic.DeepEqual(d.ingress, svc.Status.LoadBalancer.Ingress) {
+		return
+	}
+	next := *svc
+	next.Status = corev1.ServiceStatus{LoadBalancer: corev1.LoadBalancerStatus{Ingress: d.ingress}, Conditions: conditions}
+	p.UpdateStatus(services, next.DeepCopy())
+	if changed && d.status != "" {
+		p.Report(services, svc, event, c.Reason, c.Message)
+	}
+}
+
+func ingressOf(addresses []netip.Addr, ports []corev1.PortStatus) (ingress []corev1.LoadBalancerIngress) {
+	for _, a := range addresses {
+		ingress = append(ingress, corev1.LoadBalancerIngress{IP: a.String(), IPMode: new(corev1.LoadBalancerIPModeVIP), Ports: ports})
+	}
+	return ingress
+}
+
+// statusAddresses returns the addresses in the status, also those of another program.
+func statusAddresses(svc *corev1.Service) (addresses []netip.Addr) {
+	for _, in := range svc.Status.LoadBalancer.Ingress {
+		if a, err := netip.ParseAddr(in.IP); err == nil {
+			addresses = append(addresses, a)
+		}
+	}
+	return addresses
+}

@@ -1,0 +1,79 @@
+package servicecidr
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// Finalizer keeps a ServiceCIDR while Services need it.
+const Finalizer = "networking.k8s.io/service-cidr-finalizer"
+
+// recheck is the time between two searches for the Services of a deleted range. The first search waits as long, so that
+// it finds Services that were admitted just before the deletion.
+const recheck = 5 * time.Second
+
+// New returns the controller of ServiceCIDRs. configured has the ranges of --service-cidr.
+func New(configured []netip.Prefix) controllers.Controller {
+	return controllers.Controller{
+		Name:    "service-cidr-controller",
+		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{kinds.ServiceCIDRs: controllers.Self},
+		Plan: func(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan) {
+			if o, ok := v.Get(key); ok {
+				p = plan(v, o.Value.(*networkingv1.ServiceCIDR).DeepCopy(), configured, now)
+			}
+			return p
+		},
+	}
+}
+
+// Ready returns the Ready condition that the range should have.
+func Ready(cidr *networkingv1.ServiceCIDR, now time.Time) metav1.Condition {
+	c := metav1.Condition{Type: networkingv1.ServiceCIDRConditionReady, Status: metav1.ConditionTrue,
+		LastTransitionTime: metav1.NewTime(now), Message: "Kubernetes Service CIDR is ready"}
+	if cidr.DeletionTimestamp != nil {
+		c.Status, c.Reason = metav1.ConditionFalse, networkingv1.ServiceCIDRReasonTerminating
+		c.Message = "The range stays until its Services are deleted or another ServiceCIDR covers them; see kubectl get ipaddresses"
+	}
+	return c
+}
+
+func plan(v fsm.View, cidr *networkingv1.ServiceCIDR, configured []netip.Prefix, now time.Time) (p controllers.Plan) {
+	deleted, protected := cidr.DeletionTimestamp, slices.Contains(cidr.Finalizers, Finalizer)
+	switch {
+	case deleted == nil && !protected:
+		cidr.Finalizers = append(cidr.Finalizers, Finalizer)
+		p.Update(kinds.ServiceCIDRs, cidr)
+	case meta.SetStatusCondition(&cidr.Status.Conditions, Ready(cidr, now)):
+		p.UpdateStatus(kinds.ServiceCIDRs, cidr)
+	case deleted == nil || !protected:
+	case now.Before(deleted.Add(recheck)) || needed(v, kinds.PrefixesOf(cidr), kinds.ServiceRanges(v, configured)):
+		p.At(now.Add(recheck))
+	default:
+		cidr.Finalizers = slices.DeleteFunc(cidr.Finalizers, func(f string) bool { return f == Finalizer })
+		p.Update(kinds.ServiceCIDRs, cidr)
+	}
+	return p
+}
+
+// needed reports whether a Service has an address in the deleted ranges and in no remaining range.
+func needed(v fsm.View, deleted, remaining dualstack.Prefixes) bool {
+	for o := range v.List("services", "") {
+		for _, a := range kinds.ClusterIPs(o.Value.(*corev1.Service)) {
+			if deleted.Contains(a) && !remaining.Contains(a) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,42 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+
+	lb "github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/loadbalancer"
+	"github.com/holt-project/holt/server/controllers/portclaim"
+	"github.com/holt-project/holt/server/controllers/servicecidr"
+)
+
+// vxlanPort is the port of the agents' overlay.
+const vxlanPort = 4789
+
+// reservedPorts lists the ports of servers and agents. An agent beside a server gossips on the next port.
+func reservedPorts(c *Config) portclaim.Reserved {
+	return portclaim.Reserved{int32(c.Port), int32(c.GossipPort), int32(c.GossipPort) + 1, AgentPort, vxlanPort}
+}
+
+func validateLoadBalancers(c *Config) error {
+	if err := lb.CheckOverlap(c.LoadBalancerRanges, slices.Concat(c.clusterCIDRs(), c.serviceCIDRs())); err != nil {
+		return fmt.Errorf("--load-balancer-range: %w", err)
+	}
+	return nil
+}
+
+// serviceControllers lists the control loops of Services' addresses.
+func serviceControllers(c *Config) []controllers.Controller {
+	return []controllers.Controller{
+		servicecidr.New(c.serviceCIDRs()),
+		servicecidr.NewAddresses(),
+		loadbalancer.New(loadbalancer.Config{Off: c.NoLoadBalancers, Ranges: c.LoadBalancerRanges, VirtualIP: c.VirtualIP,
+			Reserved: reservedPorts(c), Sites: siteClaims(c)}),
+	}
+}
+
+// siteClaims lists the kinds of sites that compete with Services for the ports on the nodes' addresses.
+func siteClaims(c *Config) []portclaim.Sites {
+	return []portclaim.Sites{}
+}
