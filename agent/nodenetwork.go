@@ -30,7 +30,7 @@ func (a *agent) openNetwork(ctx context.Context) error {
 	}, a.Log); err != nil {
 		return err
 	}
-	a.dns = dns.New(dns.Config{Addr: g.DNS, Domain: g.Domain,
+	a.dns = dns.New(dns.Config{Addr: g.DNS, Domain: g.Domain, SettingsWait: dnsSettingsWait,
 		Internal: []netip.Prefix{g.ClusterCIDR, g.ServiceCIDR}, ResolvConf: a.ResolvConf}, a.Log)
 	a.proxy, err = proxy.Start(proxy.Config{Node: a.Name, NodeIP: a.NodeIP, PodCIDR: cidr, ClusterCIDR: g.ClusterCIDR,
 		ServiceCIDR: g.ServiceCIDR, NodePorts: true, NodeAddrs: a.cluster.nodeAddrs, Zone: a.cluster.zone,
@@ -40,12 +40,12 @@ func (a *agent) openNetwork(ctx context.Context) error {
 
 // feedNetwork starts the loops that pass Services, nodes and host ports to the proxy, DNS and the routes.
 func (a *agent) feedNetwork(ctx context.Context, wg *sync.WaitGroup) {
+	feedDNS(ctx, wg, a)
 	wg.Go(func() {
 		onChange(ctx, a.services, 0, func() {
 			a.client.SetServers(a.cluster.servers(slices.Concat(a.grant.Servers, a.Join)))
 			if services, endpoints, ok := a.cluster.allServices(); ok {
 				a.proxy.Update(services, endpoints)
-				a.dns.Update(services, endpoints)
 			}
 		})
 	})

@@ -1,19 +1,20 @@
-// Package dns answers the names of Services on every node, and sends all other questions to the node's own
-// resolvers. It also writes the resolv.conf of pods.
+// Package dns answers the names of Services on every node, and asks resolvers for all other names. It also writes the
+// resolv.conf of pods.
 //
-//	pod --> 10.43.0.10:53 (proxy of the pod's own node) --> zone: an immutable view of Services
-//	                                                   \--> upstreams of the node's resolv.conf
+//	pod --> proxy of the pod's node --> packed answers --> zone: Services and their endpoints
+//	                                                  \--> the administrator's entries
+//	                                                  \--> cache --> resolvers
 //
-// The server has no listener: the proxy hands it datagrams and connections.
-// The answers follow the Kubernetes specification of DNS-based service discovery, version 1.1.0.
+// The server has no listener: the proxy hands it datagrams and connections. The answers follow the Kubernetes
+// specification of DNS-based service discovery, version 1.1.0. The zone stores no records. It derives them from one
+// Service for each question, so an update costs little and a repeated question is answered from the packed answers.
 //
 // # Invariants
 //
-//   - A zone is built from one Update and never changed. A question reads one zone.
+//   - A question that arrives after Update or Configure has returned sees the change.
 //   - Names inside the cluster's domain, and addresses of pods and Services, are never asked upstream.
 //   - An answer fits what its client can take, or says that it is truncated.
-//   - The number of questions that wait for an upstream is bounded. The caller bounds its concurrent calls.
+//   - Both caches and the questions to resolvers are bounded. The caller bounds its concurrent calls.
 //
-// The wire format is github.com/miekg/dns, in server.go, wire.go and forward.go alone. Only IPv4 has records.
 // All methods of Server may be called concurrently.
 package dns

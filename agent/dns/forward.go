@@ -1,142 +1,160 @@
 package dns
 
 import (
-	"cmp"
 	"context"
-	"net"
+	"fmt"
+	"log/slog"
+	"math"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/miekg/dns"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/holt-project/holt/internal/dnssettings"
 )
 
 const (
 	// Clients wait 5 s by default: two upstreams must fit.
 	forwardTimeout = 2 * time.Second
 	forwardTotal   = 9 * time.Second
-	// reread is how old the list of upstreams may be before the file is looked at.
-	reread = time.Second
-	// shunned is how long an upstream that failed is asked after all others.
-	shunned = 10 * time.Second
+	// The longest times in the cache. A name that did not exist is often about to be created.
+	mostPositive, mostNegative = 5 * time.Minute, 30 * time.Second
 )
 
-// upstreams are the node's own resolvers. Its methods may be called concurrently.
-type upstreams struct {
-	path string
-	own  netip.Addr // asking it would send a question round for ever
-
-	mu      sync.Mutex
-	looked  time.Time                // guarded by mu; when the file was looked at
-	changed time.Time                // guarded by mu; the file's time of change then
-	size    int64                    // guarded by mu; the file's size then
-	servers []netip.Addr             // guarded by mu; never changed in place
-	failed  map[netip.Addr]time.Time // guarded by mu
+// question is all that a resolver learns of a query, so no client can influence what the cache gives to other clients.
+type question struct {
+	name                     string
+	qtype                    uint16
+	dnssec, checkingDisabled bool
 }
 
-func newUpstreams(cfg Config) *upstreams {
-	return &upstreams{path: cfg.ResolvConf, own: cfg.Addr, failed: map[netip.Addr]time.Time{}}
+func (q question) key() []byte {
+	return fmt.Appendf(nil, "%d %t %t %s", q.qtype, q.dnssec, q.checkingDisabled, q.name)
 }
 
-// list gives the resolvers in the order to ask: as in the file, but those that failed a moment ago last.
-func (u *upstreams) list() []netip.Addr {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	now := time.Now()
-	if now.Sub(u.looked) >= reread {
-		u.looked = now
-		u.read()
-	}
-	out := slices.Clone(u.servers)
-	rank := func(a netip.Addr) int {
-		if at, ok := u.failed[a]; ok && now.Sub(at) < shunned {
-			return 1
-		}
-		return 0
-	}
-	slices.SortStableFunc(out, func(a, b netip.Addr) int { return cmp.Compare(rank(a), rank(b)) })
-	return out
+// response is a resolver's answer. It never changes.
+type response struct {
+	msg      *dns.Msg
+	received time.Time
+	lifetime time.Duration
 }
 
-// read takes the file's resolvers if it has changed. A file that cannot be read leaves the last ones in place.
-// The caller holds u.mu.
-func (u *upstreams) read() {
-	info, err := os.Stat(u.path)
-	if err != nil || info.ModTime().Equal(u.changed) && info.Size() == u.size {
-		return
+// forwarder asks the resolvers of one version of the settings.
+type forwarder struct {
+	settings  *dnssettings.Settings
+	upstreams *upstreams
+	enter     func(func() error) error
+	log       *slog.Logger
+	cache     *cache[response]
+	pending   singleflight.Group
+	places    chan struct{} // one for each question under way
+}
+
+func newForwarder(cfg Config, settings *dnssettings.Settings, log *slog.Logger) *forwarder {
+	return &forwarder{settings: settings, upstreams: newUpstreams(cfg), enter: cfg.Enter, log: log,
+		cache: newCache[response](cacheSize), places: make(chan struct{}, mostForwards)}
+}
+
+// fetch asks the resolvers and caches the answer. Equal questions share one request, which also ends a forwarding loop.
+func (f *forwarder) fetch(ctx context.Context, q question) response {
+	r, _, _ := f.pending.Do(string(q.key()), func() (any, error) { return f.store(q, f.askInTurn(ctx, q)), nil })
+	return r.(response)
+}
+
+// store caches an answer for its shortest TTL. A negative answer needs a SOA record for that (RFC 2308, 5).
+func (f *forwarder) store(q question, msg *dns.Msg) response {
+	msg.Extra = slices.DeleteFunc(msg.Extra, func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeOPT })
+	r := response{msg: msg, received: time.Now()}
+	if msg.Rcode == dns.RcodeSuccess && len(msg.Answer) > 0 {
+		r.lifetime = mostPositive
 	}
-	raw, err := os.ReadFile(u.path)
-	if err != nil {
-		return
-	}
-	u.changed, u.size = info.ModTime(), info.Size()
-	u.servers, u.failed = nil, map[netip.Addr]time.Time{}
-	for _, a := range parseResolv(string(raw)).servers {
-		if a != u.own {
-			u.servers = append(u.servers, a)
+	for _, rr := range msg.Ns {
+		if soa, ok := rr.(*dns.SOA); ok && isFinal(msg) {
+			r.lifetime, soa.Hdr.Ttl = mostNegative, min(soa.Hdr.Ttl, soa.Minttl)
 		}
 	}
-}
-
-func (u *upstreams) report(a netip.Addr, ok bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if ok {
-		delete(u.failed, a)
-	} else {
-		u.failed[a] = time.Now()
+	records := slices.Concat(msg.Answer, msg.Ns, msg.Extra)
+	for _, rr := range records {
+		if rr.Header().Ttl > math.MaxInt32 { // RFC 2181, 8
+			rr.Header().Ttl = 0
+		}
+		r.lifetime = min(r.lifetime, time.Duration(rr.Header().Ttl)*time.Second)
 	}
+	if r.lifetime > 0 {
+		const perRecord = 96 // bytes in memory, beyond the encoding
+		f.cache.put(q.key(), r, msg.Len()+perRecord*(len(records)+2), r.received.Add(r.lifetime))
+	}
+	return r
 }
 
-// forward asks the upstreams in turn. It always returns an answer to q: SERVFAIL when none of them has one.
-func (s *Server) forward(ctx context.Context, q *dns.Msg) *dns.Msg {
-	failure := new(dns.Msg).SetRcode(q, dns.RcodeServerFailure)
-	failure.RecursionAvailable = true
+func isFinal(msg *dns.Msg) bool {
+	return msg.Rcode == dns.RcodeSuccess || msg.Rcode == dns.RcodeNameError
+}
+
+// resolversOf returns the resolvers of the longest stub domain around the name, or else the general ones.
+func (f *forwarder) resolversOf(name string) []netip.AddrPort {
+	for ; name != ""; _, name, _ = strings.Cut(name, ".") {
+		if resolvers, ok := f.settings.StubDomains[name]; ok {
+			return f.upstreams.list(resolvers)
+		}
+	}
+	return f.upstreams.list(f.settings.Upstreams)
+}
+
+// askInTurn returns the first final answer, or else REFUSED or SERVFAIL.
+func (f *forwarder) askInTurn(ctx context.Context, q question) *dns.Msg {
+	failure := &dns.Msg{MsgHdr: dns.MsgHdr{Rcode: dns.RcodeServerFailure}}
 	select {
-	case s.forwards <- struct{}{}:
-		defer func() { <-s.forwards }()
+	case f.places <- struct{}{}:
+		defer func() { <-f.places }()
 	default:
 		return failure
 	}
 	ctx, cancel := context.WithTimeout(ctx, forwardTotal)
 	defer cancel()
-	for _, server := range s.upstreams.list() {
-		reply, err := s.ask(ctx, q, server)
-		s.upstreams.report(server, err == nil)
-		if err != nil {
-			s.log.Debug("a resolver did not answer", "resolver", server, "error", err)
-			continue
+	for _, resolver := range f.resolversOf(q.name) {
+		reply, err := f.ask(ctx, q, resolver)
+		f.upstreams.report(resolver, err == nil)
+		switch {
+		case err != nil:
+			f.log.Debug("a resolver did not answer", "resolver", resolver, "error", err)
+		case isFinal(reply):
+			return reply
+		case reply.Rcode == dns.RcodeRefused:
+			failure.Rcode = reply.Rcode
 		}
-		if reply.Rcode == dns.RcodeServerFailure || reply.Rcode == dns.RcodeRefused {
-			failure = reply
-			continue
-		}
-		return reply
 	}
 	return failure
 }
 
-// ask puts the question to one upstream, over TCP when its answer does not fit into UDP.
-func (s *Server) ask(ctx context.Context, q *dns.Msg, server netip.Addr) (*dns.Msg, error) {
-	reply, err := s.exchange(ctx, "udp", q, server)
-	if err == nil && reply.Truncated {
-		reply, err = s.exchange(ctx, "tcp", q, server)
+// ask puts the question to one resolver. It falls back to a query without EDNS, and to TCP for a long answer.
+func (f *forwarder) ask(ctx context.Context, q question, resolver netip.AddrPort) (*dns.Msg, error) {
+	query := new(dns.Msg).SetQuestion(q.name, q.qtype).SetEdns0(udpMost, q.dnssec)
+	query.CheckingDisabled, query.AuthenticatedData = q.checkingDisabled, true
+	reply, err := f.exchange(ctx, "udp", query, resolver)
+	if err == nil && (reply.Rcode == dns.RcodeFormatError || reply.Rcode == dns.RcodeNotImplemented) {
+		query.Extra = nil
+		reply, err = f.exchange(ctx, "udp", query, resolver)
+	}
+	if reply != nil && reply.Truncated { // a record that was cut in two comes with an error
+		reply, err = f.exchange(ctx, "tcp", query, resolver)
+	}
+	if err == nil && isFinal(reply) && (!reply.Response || len(reply.Question) != 1 || reply.Question[0].Qtype != q.qtype ||
+		!strings.EqualFold(reply.Question[0].Name, q.name)) {
+		return nil, dns.ErrId
 	}
 	return reply, err
 }
 
-func (s *Server) exchange(ctx context.Context, network string, q *dns.Msg, server netip.Addr) (*dns.Msg, error) {
+// exchange uses a new socket, so a forger has to guess the port besides the ID.
+func (f *forwarder) exchange(ctx context.Context, network string, query *dns.Msg, resolver netip.AddrPort) (*dns.Msg, error) {
 	client := &dns.Client{Net: network, Timeout: forwardTimeout}
-	// A number of our own: what a client chose, another could guess.
-	ask := q.Copy()
-	ask.Id = dns.Id()
-	ask.RecursionDesired = true
 	var conn *dns.Conn
-	err := s.cfg.Enter(func() (err error) {
-		conn, err = client.DialContext(ctx, net.JoinHostPort(server.String(), "53"))
+	err := f.enter(func() (err error) {
+		conn, err = client.DialContext(ctx, resolver.String())
 		return err
 	})
 	if err != nil {
@@ -144,14 +162,6 @@ func (s *Server) exchange(ctx context.Context, network string, q *dns.Msg, serve
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	reply, _, err := client.ExchangeWithConnContext(ctx, ask, conn)
-	if err != nil {
-		return nil, err
-	}
-	if !reply.Response || len(reply.Question) != 1 || reply.Question[0].Qtype != ask.Question[0].Qtype ||
-		!strings.EqualFold(reply.Question[0].Name, ask.Question[0].Name) {
-		return nil, dns.ErrId
-	}
-	reply.Id, reply.Question = q.Id, q.Question
-	return reply, nil
+	reply, _, err := client.ExchangeWithConnContext(ctx, query, conn)
+	return reply, err
 }

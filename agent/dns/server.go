@@ -5,14 +5,14 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/miekg/dns"
 
-	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
+	"github.com/holt-project/holt/internal/dnssettings"
+	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const (
@@ -20,6 +20,7 @@ const (
 	udpMost = 1232
 	// Bounds of what clients can make the server hold.
 	mostForwards, mostTCPQueries   = 1024, 128
+	cacheSize                      = 4 << 20
 	firstQueryTimeout, idleTimeout = 2 * time.Second, 8 * time.Second
 )
 
@@ -33,6 +34,9 @@ type Config struct {
 	Internal []netip.Prefix
 	// ResolvConf is the file with the node's own resolvers. It is read again when it changes.
 	ResolvConf string
+	// SettingsWait is how long after New outside names wait for the first Configure. Without the settings, the names of
+	// a stub domain would go to the wrong resolver.
+	SettingsWait time.Duration
 	// Enter runs f on a thread of the network namespace to serve. Nil means the process' own.
 	Enter func(f func() error) error
 }
@@ -41,35 +45,78 @@ type Config struct {
 type Server struct {
 	cfg       Config
 	log       *slog.Logger
-	domain    string // lower case, with its dot
-	zone      atomic.Pointer[zone]
-	upstreams *upstreams
-	forwards  chan struct{} // one place for each question under way upstream
+	zone      *zone
+	forwarder atomic.Pointer[forwarder]
+	// packed holds UDP answers by their queries, both without the ID. Each change of the names replaces it.
+	packed atomic.Pointer[cache[[]byte]]
+
+	configured    chan struct{} // closed by the first Configure
+	configureOnce sync.Once
+	settingsDue   time.Time
 }
 
-// New makes a server that answers SERVFAIL for the cluster's names until Update has told of them.
+// New makes a server that answers SERVFAIL for the cluster's names until the first Update.
 func New(cfg Config, log *slog.Logger) *Server {
 	if cfg.Enter == nil {
 		cfg.Enter = func(f func() error) error { return f() }
 	}
-	s := &Server{
-		cfg: cfg, log: log,
-		domain:   strings.ToLower(dns.Fqdn(cfg.Domain)),
-		forwards: make(chan struct{}, mostForwards),
-	}
-	s.upstreams = newUpstreams(cfg)
-	s.zone.Store(&zone{domain: s.domain})
+	s := &Server{cfg: cfg, log: log, zone: newZone(cfg.Domain, cfg.Addr),
+		configured: make(chan struct{}), settingsDue: time.Now().Add(cfg.SettingsWait)}
+	s.forwarder.Store(newForwarder(cfg, &dnssettings.Settings{}, log))
+	s.dropPacked()
 	return s
 }
 
-// Update takes the whole present state; questions from now on see it.
-func (s *Server) Update(services []*corev1.Service, slices []*discoveryv1.EndpointSlice) {
-	s.zone.Store(newZone(s.domain, services, slices))
+func (s *Server) dropPacked() { s.packed.Store(newCache[[]byte](cacheSize)) }
+
+// Update takes the Services that have changed. The first call must bring all Services.
+func (s *Server) Update(changed []servicefeed.Entry) {
+	s.zone.update(changed)
+	s.dropPacked()
 }
 
-// ServeDatagram returns the answer to a UDP message, or nil if the message gets no answer.
+// Configure replaces the administrator's settings and empties the cache.
+func (s *Server) Configure(settings *dnssettings.Settings) {
+	s.forwarder.Store(newForwarder(s.cfg, settings, s.log))
+	s.dropPacked()
+	s.configureOnce.Do(func() { close(s.configured) })
+}
+
+// awaitSettings reports whether the settings have come or are overdue.
+func (s *Server) awaitSettings(ctx context.Context, mayWait bool) bool {
+	left := time.Until(s.settingsDue)
+	if left <= 0 || !mayWait {
+		return left <= 0
+	}
+	select {
+	case <-s.configured:
+	case <-time.After(left):
+	case <-ctx.Done():
+		return false
+	}
+	return true
+}
+
+// AnswerNow appends the answer to a UDP message to dst, without waiting. It appends nothing if the message gets no
+// answer. If ok is false, the caller has to use ServeDatagram. A repeated query allocates nothing.
+func (s *Server) AnswerNow(dst, message []byte) (answer []byte, ok bool) {
+	if len(message) <= idSize {
+		return dst, true
+	}
+	packed := s.packed.Load() // before the lookup, so an outdated answer goes into the dropped cache
+	if body, ok := packed.get(message[idSize:]); ok {
+		return append(append(dst, message[:idSize]...), body...), true
+	}
+	var l lookup
+	if answer = s.handle(context.Background(), &l, message, true); answer != nil && !l.shuffled {
+		packed.put(message[idSize:], answer[idSize:], cap(answer), l.expires)
+	}
+	return append(dst, answer...), !l.deferred
+}
+
+// ServeDatagram returns the answer to a UDP message, or nil if the message gets no answer. It may wait for resolvers.
 func (s *Server) ServeDatagram(ctx context.Context, message []byte) []byte {
-	return s.handle(ctx, message, true)
+	return s.handle(ctx, &lookup{mayWait: true}, message, true)
 }
 
 // ServeConn answers a TCP client until the client ends or is idle, or until ctx ends. It closes the connection.
@@ -84,7 +131,7 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 		if err != nil {
 			return
 		}
-		answer := s.handle(ctx, message, false)
+		answer := s.handle(ctx, &lookup{mayWait: true}, message, false)
 		if answer == nil {
 			return
 		}

@@ -14,12 +14,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	mdns "github.com/miekg/dns"
-	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/dns"
 	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const (
@@ -37,7 +35,7 @@ type site struct {
 func newSite(t *testing.T) *site {
 	t.Helper()
 	s := newEmptySite(t)
-	s.server.Update(services(), endpoints())
+	s.server.Update(entries())
 	return s
 }
 
@@ -52,7 +50,7 @@ func newEmptySite(t *testing.T) *site {
 	s.resolvers(t, dnsAddr, upstream)
 	s.server = dns.New(dns.Config{
 		Addr: netip.MustParseAddr(dnsAddr), Domain: "cluster.local",
-		Internal:   []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("10.43.0.0/16")},
+		Internal:   []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("10.43.0.0/16"), netip.MustParsePrefix("fd00::/16")},
 		ResolvConf: s.resolv, Enter: s.Do,
 	}, slog.New(slog.DiscardHandler))
 	listener, socket := s.Listen(t, dnsAddr+":53"), s.ListenPacket(t, dnsAddr+":53")
@@ -72,6 +70,10 @@ func newEmptySite(t *testing.T) *site {
 			n, client, err := socket.ReadFrom(buf)
 			if err != nil {
 				return
+			}
+			if answer, ok := s.server.AnswerNow(nil, buf[:n]); ok {
+				_, _ = socket.WriteTo(answer, client)
+				continue
 			}
 			tasks.Go(func() {
 				if answer := s.server.ServeDatagram(t.Context(), buf[:n]); answer != nil {
@@ -174,49 +176,6 @@ func lines(rrs []mdns.RR) []string {
 	return out
 }
 
-func ptr[T any](v T) *T { return &v }
-
-func services() []*corev1.Service {
-	named := func(name string, spec corev1.ServiceSpec) *corev1.Service {
-		return &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name}, Spec: spec}
-	}
-	http := []corev1.ServicePort{{Name: "http", Protocol: corev1.ProtocolTCP, Port: 80}}
-	return []*corev1.Service{
-		named("web", corev1.ServiceSpec{ClusterIP: "10.43.0.20", Ports: http}),
-		named("db", corev1.ServiceSpec{ClusterIP: "None", Ports: http}),
-		named("early", corev1.ServiceSpec{ClusterIP: "None", PublishNotReadyAddresses: true}),
-		named("empty", corev1.ServiceSpec{ClusterIP: "None"}),
-		named("many", corev1.ServiceSpec{ClusterIP: "None"}),
-		named("alias", corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "Web.example.org"}),
-		named("inner", corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "web.shop.svc.cluster.local"}),
-		named("loop", corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "loop.shop.svc.cluster.local"}),
-	}
-}
-
-func endpoints() []*discoveryv1.EndpointSlice {
-	of := func(service string, eps ...discoveryv1.Endpoint) *discoveryv1.EndpointSlice {
-		return &discoveryv1.EndpointSlice{
-			ObjectMeta: metav1.ObjectMeta{
-				Namespace: "shop", Name: service + "-1", Labels: map[string]string{discoveryv1.LabelServiceName: service},
-			},
-			AddressType: discoveryv1.AddressTypeIPv4, Endpoints: eps,
-			Ports: []discoveryv1.EndpointPort{{Name: ptr("http"), Port: ptr(int32(8080))}},
-		}
-	}
-	waiting := discoveryv1.Endpoint{Addresses: []string{"10.42.1.9"}, Conditions: discoveryv1.EndpointConditions{Ready: ptr(false)}}
-	many := make([]discoveryv1.Endpoint, 200)
-	for i := range many {
-		many[i].Addresses = []string{fmt.Sprintf("10.42.7.%d", i)}
-	}
-	return []*discoveryv1.EndpointSlice{
-		of("db", discoveryv1.Endpoint{Addresses: []string{"10.42.1.5"}, Hostname: ptr("db-0")},
-			discoveryv1.Endpoint{Addresses: []string{"10.42.2.6"}}, waiting),
-		of("early", waiting),
-		of("empty", waiting),
-		of("many", many...),
-	}
-}
-
 func TestClusterNames(t *testing.T) {
 	s := newSite(t)
 	s.serveUpstream(t, upstream, world("198.51.100.80"))
@@ -238,12 +197,12 @@ func TestClusterNames(t *testing.T) {
 		"no service":            {"nosuch.shop.svc.cluster.local.", mdns.TypeA, mdns.RcodeNameError, nil, nil},
 		"no namespace":          {"web.nosuch.svc.cluster.local.", mdns.TypeA, mdns.RcodeNameError, nil, nil},
 		"headless":              {"db.shop.svc.cluster.local.", mdns.TypeA, 0, []string{"db.shop.svc.cluster.local. A 10.42.1.5", "db.shop.svc.cluster.local. A 10.42.2.6"}, nil},
-		"headless, none ready":  {"empty.shop.svc.cluster.local.", mdns.TypeA, 0, nil, nil},
+		"headless, none ready":  {"empty.shop.svc.cluster.local.", mdns.TypeA, mdns.RcodeNameError, nil, nil},
 		"not ready but wanted":  {"early.shop.svc.cluster.local.", mdns.TypeA, 0, []string{"early.shop.svc.cluster.local. A 10.42.1.9"}, nil},
 		"a host of a service":   {"db-0.db.shop.svc.cluster.local.", mdns.TypeA, 0, []string{"db-0.db.shop.svc.cluster.local. A 10.42.1.5"}, nil},
 		"a host without a name": {"10-42-2-6.db.shop.svc.cluster.local.", mdns.TypeA, 0, []string{"10-42-2-6.db.shop.svc.cluster.local. A 10.42.2.6"}, nil},
 		"ports of hosts": {"_http._tcp.db.shop.svc.cluster.local.", mdns.TypeSRV, 0,
-			[]string{"_http._tcp.db.shop.svc.cluster.local. SRV 0 33 8080 10-42-2-6.db.shop.svc.cluster.local.", "_http._tcp.db.shop.svc.cluster.local. SRV 0 33 8080 db-0.db.shop.svc.cluster.local."},
+			[]string{"_http._tcp.db.shop.svc.cluster.local. SRV 0 50 8080 10-42-2-6.db.shop.svc.cluster.local.", "_http._tcp.db.shop.svc.cluster.local. SRV 0 50 8080 db-0.db.shop.svc.cluster.local."},
 			[]string{"10-42-2-6.db.shop.svc.cluster.local. A 10.42.2.6", "db-0.db.shop.svc.cluster.local. A 10.42.1.5"}},
 		"an alias outside":     {"alias.shop.svc.cluster.local.", mdns.TypeA, 0, []string{"alias.shop.svc.cluster.local. CNAME web.example.org.", "web.example.org. A 198.51.100.80"}, nil},
 		"the alias itself":     {"alias.shop.svc.cluster.local.", mdns.TypeCNAME, 0, []string{"alias.shop.svc.cluster.local. CNAME web.example.org."}, nil},
@@ -293,7 +252,7 @@ func TestNothingIsDeniedBeforeServicesAreKnown(t *testing.T) {
 			t.Errorf("%s: %s, want %s", name, mdns.RcodeToString[reply.Rcode], mdns.RcodeToString[want])
 		}
 	}
-	s.server.Update(nil, nil)
+	s.server.Update(nil)
 	if reply := s.ask(t, "web.shop.svc.cluster.local.", mdns.TypeA); reply.Rcode != mdns.RcodeNameError {
 		t.Errorf("once there are known to be none: %s", mdns.RcodeToString[reply.Rcode])
 	}
@@ -301,11 +260,12 @@ func TestNothingIsDeniedBeforeServicesAreKnown(t *testing.T) {
 
 func TestUpdateIsSeenAtOnce(t *testing.T) {
 	s := newSite(t)
-	s.server.Update(services()[1:], nil)
+	s.ask(t, "web.shop.svc.cluster.local.", mdns.TypeA)
+	s.server.Update([]servicefeed.Entry{{Name: entries()[0].Name}})
 	if got := s.ask(t, "web.shop.svc.cluster.local.", mdns.TypeA); got.Rcode != mdns.RcodeNameError {
 		t.Errorf("a deleted service: got %s", mdns.RcodeToString[got.Rcode])
 	}
-	s.server.Update(services(), nil)
+	s.server.Update(entries()[:1])
 	if got := s.ask(t, "web.shop.svc.cluster.local.", mdns.TypeA); len(got.Answer) != 1 {
 		t.Errorf("a new service: got %v", got.Answer)
 	}

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dnssettings"
 )
 
 // maxData is the largest sum of the values of one ConfigMap or Secret, in bytes.
@@ -52,6 +53,12 @@ func validateConfigMap(obj fsm.Value) field.ErrorList {
 	for _, key := range slices.Sorted(maps.Keys(cm.BinaryData)) {
 		total += len(cm.BinaryData[key])
 		errs = append(errs, invalid(field.NewPath("binaryData").Key(key), key, validation.IsConfigMapKey(key))...)
+	}
+	if cm.Namespace == dnssettings.Namespace && cm.Name == dnssettings.Name {
+		_, problems := dnssettings.Parse(cm.Data)
+		for _, problem := range problems {
+			errs = append(errs, field.Invalid(field.NewPath("data"), field.OmitValueType{}, problem))
+		}
 	}
 	if total > maxData {
 		errs = append(errs, field.TooLong(field.NewPath(""), "", maxData))
