@@ -10,6 +10,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/internal/podpeer"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/impersonation"
 )
@@ -129,6 +130,10 @@ func under(path, root string) bool { return path == root || strings.HasPrefix(pa
 
 // resource finds the kind and subresource of a request and serves it.
 func (s *Server) resource(w *responseWriter, r *request, forwarded bool) {
+	if r.info.gvr() == podpeer.Resource {
+		s.podPeers(w, r)
+		return
+	}
 	err := s.locateCurrent(w, r)
 	if err != nil && s.front.takes(r.info) { // this server has only now learned of the APIService
 		s.proxy(w, r)

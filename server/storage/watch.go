@@ -22,6 +22,8 @@ type Event struct {
 	Type fsm.EventType
 	// Object is shared and must not be changed. nil for a Bookmark.
 	Object *fsm.Object
+	// Prev is the stored object before the change, or nil.
+	Prev *fsm.Object
 	// Revision is the change's, or the bookmark's: a watch that starts there misses nothing.
 	Revision uint64
 	// InitialEnd marks the bookmark behind the objects that were there at the start (KEP-3157).
@@ -187,7 +189,7 @@ func (w *Watcher) translate(ctx context.Context, changes []fsm.Event) []Event {
 func (s *selector) event(ctx context.Context, c fsm.Event) Event {
 	is := c.Type != fsm.Deleted && s.matches(ctx, c.Object.Value)
 	was := c.Prev != nil && s.matches(ctx, c.Prev.Value)
-	e := Event{Object: c.Object, Revision: c.Object.Revision}
+	e := Event{Object: c.Object, Prev: c.Prev, Revision: c.Object.Revision}
 	switch {
 	case is && was:
 		e.Type = fsm.Modified

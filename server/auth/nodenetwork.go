@@ -1,0 +1,20 @@
+package auth
+
+import (
+	"github.com/holt-project/holt/internal/dnssettings"
+	"github.com/holt-project/holt/internal/podpeer"
+)
+
+// followsNetwork reports whether a request lists or watches what every node needs for NetworkPolicies and DNS.
+func followsNetwork(a Attributes) bool {
+	if a.Verb != "list" && a.Verb != "watch" || a.Subresource != "" {
+		return false
+	}
+	switch a.Group + "/" + a.Resource {
+	case "networking.k8s.io/networkpolicies", podpeer.Resource.Group + "/" + podpeer.Resource.Resource:
+		return true
+	case "/configmaps":
+		return asksFor(a.Fields, "metadata.namespace", dnssettings.Namespace) && asksFor(a.Fields, "metadata.name", dnssettings.Name)
+	}
+	return false
+}
