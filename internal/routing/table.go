@@ -127,7 +127,7 @@ type Timeouts struct {
 	BackendRequest time.Duration // one attempt, to the end of its answer
 	Connect        time.Duration // one connection to an endpoint; zero is 5 seconds
 	Read           time.Duration // silence of a backend that has the whole request; also silence of a WebSocket
-	Send           time.Duration // one write to a backend; zero is 60 seconds
+	Send           time.Duration // one write to a backend of HTTP/1.1; zero is 60 seconds
 }
 
 // Retry repeats requests of every method after an error or a listed status, if the body has at most 64 KiB.
