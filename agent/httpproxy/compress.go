@@ -1,0 +1,82 @@
+package httpproxy
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/klauspost/compress/gzip"
+	"golang.org/x/net/http/httpguts"
+)
+
+const (
+	minCompressed = 256
+	// maxCompressors bounds memory, since each takes about a megabyte. Further answers go out as they are.
+	maxCompressors = 64
+)
+
+var (
+	compressors     sync.Pool
+	busyCompressors atomic.Int32
+)
+
+// startCompression adjusts the headers and returns the writer for the body, or nil if the answer stays as it is.
+func startCompression(r *request, answer *http.Response, h http.Header) *gzip.Writer {
+	if answer.StatusCode != http.StatusOK && answer.StatusCode < 400 || answer.ContentLength >= 0 && answer.ContentLength < minCompressed ||
+		h["Content-Encoding"] != nil || !compressible(first(h, "Content-Type")) || httpguts.HeaderValuesContainsToken(h["Cache-Control"], "no-transform") {
+		return nil
+	}
+	addVary(h, "Accept-Encoding")
+	if r.in.Method == http.MethodHead || !acceptsGzip(strings.Join(r.in.Header["Accept-Encoding"], ",")) {
+		return nil
+	}
+	if busyCompressors.Add(1) > maxCompressors {
+		busyCompressors.Add(-1)
+		return nil
+	}
+	h.Set("Content-Encoding", "gzip")
+	delete(h, "Content-Length")
+	delete(h, "Accept-Ranges")
+	if tag := first(h, "Etag"); strings.HasPrefix(tag, `"`) {
+		h.Set("Etag", "W/"+tag)
+	}
+	if w, ok := compressors.Get().(*gzip.Writer); ok {
+		w.Reset(r)
+		return w
+	}
+	return gzip.NewWriter(r)
+}
+
+func releaseCompressor(w *gzip.Writer) {
+	compressors.Put(w)
+	busyCompressors.Add(-1)
+}
+
+func addVary(h http.Header, name string) {
+	if !httpguts.HeaderValuesContainsToken(h["Vary"], name) {
+		h.Add("Vary", name)
+	}
+}
+
+func compressible(contentType string) bool {
+	kind, _, _ := strings.Cut(strings.ToLower(contentType), ";")
+	switch kind = strings.TrimSpace(kind); kind {
+	case "text/event-stream", "application/grpc+json":
+		return false
+	case "application/json", "application/javascript", "application/x-javascript", "application/xml", "application/wasm", "font/ttf", "font/otf":
+		return true
+	}
+	return strings.HasPrefix(kind, "text/") || strings.HasSuffix(kind, "+json") || strings.HasSuffix(kind, "+xml")
+}
+
+func acceptsGzip(accepted string) bool {
+	for entry := range strings.SplitSeq(strings.ToLower(accepted), ",") {
+		if name, parameter, weighted := strings.Cut(entry, ";"); strings.TrimSpace(name) == "gzip" {
+			weight, _ := strconv.ParseFloat(strings.TrimPrefix(strings.TrimSpace(parameter), "q="), 64)
+			return !weighted || weight > 0
+		}
+	}
+	return false
+}

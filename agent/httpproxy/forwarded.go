@@ -1,0 +1,121 @@
+package httpproxy
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// origin describes a request as the first trusted proxy got it.
+type origin struct {
+	trusted      bool // the peer is a trusted proxy
+	addr         netip.Addr
+	text         string // addr
+	scheme, host string
+	port         uint16
+}
+
+func originOf(in *http.Request, c *clientConn, trusted []netip.Prefix) origin {
+	o := origin{trusted: inRanges(trusted, c.peer), addr: c.peer, text: c.peerText, scheme: c.scheme(), host: in.Host, port: c.local.Port()}
+	if !o.trusted {
+		return o
+	}
+	// Each proxy appends its peer. Entries before the last untrusted address are the client's own words.
+	for _, entry := range slices.Backward(strings.Split(strings.Join(in.Header["X-Forwarded-For"], ","), ",")) {
+		entry = strings.TrimSpace(entry)
+		addr, err := netip.ParseAddr(entry)
+		if err != nil {
+			withPort, err := netip.ParseAddrPort(entry)
+			if err != nil {
+				break
+			}
+			addr = withPort.Addr()
+		}
+		if o.addr = plainAddr(addr); !inRanges(trusted, o.addr) {
+			break
+		}
+	}
+	o.text = o.addr.String()
+	if scheme := first(in.Header, "X-Forwarded-Proto"); scheme == "http" || scheme == "https" {
+		o.scheme, o.port = scheme, usualPort(scheme)
+	}
+	if port, err := strconv.ParseUint(first(in.Header, "X-Forwarded-Port"), 10, 16); err == nil {
+		o.port = uint16(port)
+	}
+	host := first(in.Header, "X-Forwarded-Host")
+	if name, ok := parseHost(host); ok && name != "" {
+		o.host = host
+	}
+	return o
+}
+
+func (c *clientConn) scheme() string {
+	if c.secure {
+		return "https"
+	}
+	return "http"
+}
+
+func usualPort(scheme string) uint16 {
+	if scheme == "https" {
+		return 443
+	}
+	return 80
+}
+
+// describesOrigin reports whether the proxy writes a header into every request.
+func describesOrigin(name string) bool {
+	switch name {
+	case "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Proto", "X-Real-Ip", "X-Request-Id":
+		return true
+	}
+	return false
+}
+
+// fromProxiesOnly reports whether frameworks take a header for a proxy's word on the scheme or the path.
+func fromProxiesOnly(name string) bool {
+	switch name {
+	case "X-Forwarded-Scheme", "X-Forwarded-Ssl", "X-Scheme", "X-Forwarded-Prefix", "X-Forwarded-Server", "X-Rewrite-Url":
+		return true
+	}
+	return false
+}
+
+// copyRequestHeaders fills the headers of r.out.
+func copyRequestHeaders(r *request) {
+	in, out := r.in.Header, &r.out
+	for name, values := range in {
+		// CGI turns the header Proxy into the variable HTTP_PROXY.
+		if n := dashed(name); framing(n) || describesOrigin(n) || n == "Host" || n == "Proxy" || !r.origin.trusted && fromProxiesOnly(n) {
+			continue
+		}
+		for _, value := range values {
+			out.add(name, value)
+		}
+	}
+	chain, node := r.conn.peerText, r.conn.peerText
+	if r.conn.peer.Is6() {
+		node = `"[` + node + `]"`
+	}
+	forwarded := "for=" + node + `;host="` + r.in.Host + `";proto=` + r.conn.scheme()
+	if r.origin.trusted {
+		chain = strings.Join(append(slices.Clip(in["X-Forwarded-For"]), chain), ", ")
+		forwarded = strings.Join(append(slices.Clip(in["Forwarded"]), forwarded), ", ")
+	}
+	if r.id = first(in, "X-Request-Id"); r.id == "" {
+		var random [16]byte
+		var text [32]byte
+		binary.LittleEndian.PutUint64(random[:], rand.Uint64())
+		binary.LittleEndian.PutUint64(random[8:], rand.Uint64())
+		r.id = string(hex.AppendEncode(text[:0], random[:]))
+	}
+	out.header = append(out.header,
+		field{"Forwarded", forwarded}, field{"X-Forwarded-For", chain}, field{"X-Forwarded-Host", r.origin.host},
+		field{"X-Forwarded-Port", strconv.Itoa(int(r.origin.port))}, field{"X-Forwarded-Proto", r.origin.scheme},
+		field{"X-Real-Ip", r.origin.text}, field{"X-Request-Id", r.id})
+}

@@ -1,0 +1,125 @@
+package httpproxy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	maxTries       = 8  // endpoints that one request fails to connect to
+	defaultRetries = 2  // of an idempotent request that got no answer
+	maxRetries     = 10 // whatever a rule asks for
+)
+
+var (
+	errNoEndpoints    = errors.New("the backend has no ready endpoint that network policies permit")
+	errInvalidBackend = errors.New("the route has no valid backend; see its status")
+)
+
+func isTimeout(err error) bool {
+	netErr, ok := errors.AsType[net.Error](err)
+	return ok && netErr.Timeout()
+}
+
+// send returns a backend's answer and the endpoint that was tried last. It begins with e, if that is set.
+func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoint) (*http.Response, *endpoint, error) {
+	if b.spec.Invalid {
+		return nil, nil, errInvalidBackend
+	}
+	if b.spec.External != "" {
+		o.set(hopsHeader, strings.Repeat("x", o.hops+1))
+	}
+	if e == nil {
+		if e = s.pick(b.spec, nil); e == nil {
+			return nil, nil, errNoEndpoints
+		}
+	}
+	var tried []*endpoint
+	for retries := 0; ; {
+		answer, err := e.attempt(ctx, b, o)
+		if err == nil && (o.retry == nil || !slices.Contains(o.retry.Codes, answer.StatusCode)) ||
+			ctx.Err() != nil || o.body.broken() || !o.body.replayable() {
+			return answer, e, err
+		}
+		tried = append(tried, e)
+		next := s.pick(b.spec, tried)
+		if _, unsent := errors.AsType[connectError](err); unsent && next != nil && len(tried) < maxTries {
+			e = next
+			continue
+		}
+		var allowed int
+		var backoff time.Duration
+		if o.retry != nil {
+			allowed, backoff = min(o.retry.Attempts, maxRetries), o.retry.Backoff
+			if next == nil {
+				next = s.pick(b.spec, nil)
+			}
+		} else if o.idempotent() && !isTimeout(err) {
+			allowed = defaultRetries
+		}
+		if retries++; retries > allowed || next == nil {
+			return answer, e, err
+		}
+		if answer != nil {
+			answer.Body.Close()
+		}
+		select {
+		case <-time.After(backoff):
+			e = next
+		case <-ctx.Done():
+			return nil, e, ctx.Err()
+		}
+	}
+}
+
+func (e *endpoint) attempt(ctx context.Context, b *backend, o *outbound) (*http.Response, error) {
+	if o.timeouts.BackendRequest <= 0 || o.upgrade != "" {
+		return e.roundTrip(ctx, b, o)
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.timeouts.BackendRequest)
+	answer, err := e.roundTrip(ctx, b, o)
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	answer.Body = cancellingBody{answer.Body, cancel}
+	return answer, nil
+}
+
+func (e *endpoint) roundTrip(ctx context.Context, b *backend, o *outbound) (answer *http.Response, err error) {
+	if b.spec.HTTP2 && o.upgrade == "" {
+		answer, err = e.roundTripHTTP2(ctx, b, o)
+	} else {
+		answer, err = e.roundTripHTTP1(ctx, b, o)
+	}
+	if err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
+	}
+	if e.retryAt.Load() != 0 {
+		e.retryAt.Store(0)
+	}
+	return answer, nil
+}
+
+type cancellingBody struct {
+	io.ReadCloser
+	cancel context.CancelFunc
+}
+
+func (b cancellingBody) Close() error {
+	defer b.cancel()
+	return b.ReadCloser.Close()
+}
+
+// discard reads a short answer to its end, so that the connection can be used again.
+func discard(answer *http.Response) {
+	io.CopyN(io.Discard, answer.Body, maxReplay)
+	answer.Body.Close()
+}
