@@ -226,7 +226,7 @@ func (a *agent) serve(ctx context.Context, wg *sync.WaitGroup, registrar *node.R
 	wg.Go(func() { onChange(ctx, a.folders, reclaimInterval, func() { a.cluster.reclaim(ctx) }) })
 	wg.Go(func() { collectImages(ctx, a.images, a.cluster.recordNode, a.Log) })
 	run("images", func() error { return control.Serve(ctx, a.RunDir, a.images, a.Log) })
-	run("network", func() error { return watchSubnet(ctx, a.cluster, a.node.Spec.PodCIDR, a.subnet) })
+	run("network", func() error { return watchSubnet(ctx, a.cluster, dualstack.PodSubnets(a.node), a.subnet) })
 	wg.Go(func() { a.keepNode(ctx, registrar) })
 	select {
 	case <-ctx.Done():

@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/agent/recorder"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/localvolume"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/servicefeed"
@@ -120,9 +121,7 @@ func (c *cluster) servers(configured []string) []string {
 func (c *cluster) nodeAddrs() []netip.Addr {
 	var addrs []netip.Addr
 	for _, n := range c.nodes.List() {
-		if ip, ok := internalIP(n); ok {
-			addrs = append(addrs, ip)
-		}
+		addrs = append(addrs, dualstack.NodeAddrs(n)...)
 	}
 	return addrs
 }

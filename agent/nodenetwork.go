@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/dns"
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // openNetwork prepares the node's network, and starts the proxy with the DNS server behind it.
@@ -23,15 +24,15 @@ func (a *agent) openNetwork(ctx context.Context) error {
 		return fmt.Errorf("node %s: spec.podCIDR: %w", a.Name, err)
 	}
 	g := a.grant.Cluster
-	if a.network, err = network.Setup(ctx, network.Config{Node: a.Name, NodeIP: a.NodeIP, PodCIDR: cidr,
-		ClusterCIDR: g.ClusterCIDR, ServiceCIDR: g.ServiceCIDR, StateDir: a.data("network"), Overlay: a.Overlay,
+	if a.network, err = network.Setup(ctx, network.Config{Node: a.Name, NodeIPs: a.nodeIPs, PodCIDRs: dualstack.PodSubnets(a.node),
+		ClusterCIDRs: g.ClusterCIDRs(), ServiceCIDRs: g.ServiceCIDRs(), StateDir: a.data("network"), Overlay: a.Overlay,
 		AddressesChanged: a.hostPorts.raise,
 		Warn:             func(reason, message string) { a.cluster.recordNode(corev1.EventTypeWarning, reason, message) },
 	}, a.Log); err != nil {
 		return err
 	}
 	a.dns = dns.New(dns.Config{Addr: g.DNS, Domain: g.Domain, SettingsWait: dnsSettingsWait,
-		Internal: []netip.Prefix{g.ClusterCIDR, g.ServiceCIDR}, ResolvConf: a.ResolvConf}, a.Log)
+		Internal: slices.Concat(g.ClusterCIDRs(), g.ServiceCIDRs()), ResolvConf: a.ResolvConf}, a.Log)
 	a.proxy, err = proxy.Start(proxy.Config{Node: a.Name, NodeIP: a.NodeIP, PodCIDR: cidr, ClusterCIDR: g.ClusterCIDR,
 		ServiceCIDR: g.ServiceCIDR, NodePorts: true, NodeAddrs: a.cluster.nodeAddrs, Zone: a.cluster.zone,
 		Interceptor: a.network, DNS: a.dns, DNSAddr: netip.AddrPortFrom(g.DNS, 53)}, a.Log)
@@ -41,6 +42,7 @@ func (a *agent) openNetwork(ctx context.Context) error {
 // feedNetwork starts the loops that pass Services, nodes and host ports to the proxy, DNS and the routes.
 func (a *agent) feedNetwork(ctx context.Context, wg *sync.WaitGroup) {
 	feedDNS(ctx, wg, a)
+	feedServiceRanges(ctx, wg, a)
 	wg.Go(func() {
 		onChange(ctx, a.services, 0, func() {
 			a.client.SetServers(a.cluster.servers(slices.Concat(a.grant.Servers, a.Join)))
@@ -68,9 +70,8 @@ func (a *agent) feedNetwork(ctx context.Context, wg *sync.WaitGroup) {
 func setPeers(net *network.Network, nodes []*corev1.Node, log *slog.Logger) {
 	var peers []network.Peer
 	for _, n := range nodes {
-		cidr, err := netip.ParsePrefix(n.Spec.PodCIDR)
-		if ip, ok := internalIP(n); ok && err == nil { // otherwise it is not registered yet
-			peers = append(peers, network.Peer{Node: n.Name, NodeIP: ip, PodCIDR: cidr,
+		if ips, subnets := dualstack.NodeAddrs(n), dualstack.PodSubnets(n); len(ips) > 0 && len(subnets) > 0 { // otherwise it is not registered yet
+			peers = append(peers, network.Peer{Node: n.Name, NodeIPs: ips, PodCIDRs: subnets,
 				Overlay: network.Overlay(n.Annotations[network.OverlayAnnotation])})
 		}
 	}
@@ -82,10 +83,10 @@ func setPeers(net *network.Network, nodes []*corev1.Node, log *slog.Logger) {
 
 // watchSubnet fails when the Node gets another pod subnet, as it may when it is registered anew after a restore.
 // The next agent gives new pods addresses of the new subnet.
-func watchSubnet(ctx context.Context, c *cluster, subnet string, changes signal) error {
+func watchSubnet(ctx context.Context, c *cluster, subnet dualstack.Prefixes, changes signal) error {
 	for {
-		if n := c.nodes.Get("", c.node); n != nil && n.Spec.PodCIDR != "" && n.Spec.PodCIDR != subnet {
-			return fmt.Errorf("the node's pod subnet is %s now, and was %s: start the agent again", n.Spec.PodCIDR, subnet)
+		if n := c.nodes.Get("", c.node); n != nil && n.Spec.PodCIDR != "" && !slices.Equal(dualstack.PodSubnets(n), subnet) {
+			return fmt.Errorf("the node's pod subnet is %s now, and was %s: start the agent again", dualstack.PodSubnets(n), subnet)
 		}
 		select {
 		case <-changes:
@@ -93,14 +94,4 @@ func watchSubnet(ctx context.Context, c *cluster, subnet string, changes signal)
 			return nil
 		}
 	}
-}
-
-func internalIP(n *corev1.Node) (netip.Addr, bool) {
-	for _, addr := range n.Status.Addresses {
-		if addr.Type == corev1.NodeInternalIP {
-			ip, err := netip.ParseAddr(addr.Address)
-			return ip, err == nil
-		}
-	}
-	return netip.Addr{}, false
 }

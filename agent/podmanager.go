@@ -38,7 +38,7 @@ func (a *agent) openPods() error {
 	a.fence = newFence(a)
 	a.pods = pods.New(pods.Config{
 		Sysctls: sysctls, PodPids: a.PodMaxPids, Runtimes: a.Runtimes,
-		NodeIP: a.NodeIP, RunDir: a.RunDir, DataDir: a.DataDir, LogDir: a.data("logs"), CgroupRoot: a.CgroupRoot,
+		NodeIPs: a.nodeIPs, RunDir: a.RunDir, DataDir: a.DataDir, LogDir: a.data("logs"), CgroupRoot: a.CgroupRoot,
 		ShimBinary: shim, ClusterDomain: a.grant.Cluster.Domain, Resolv: a.resolv, Capacity: capacity, Allocatable: allocatable,
 		// The limit lies above allocatable by the hard eviction threshold, so pods are evicted before the kernel kills one.
 		MemoryLimit: capacity.Memory().Value() - reserved.Memory().Value(),

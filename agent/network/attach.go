@@ -4,44 +4,48 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"net/netip"
 
 	"github.com/vishvananda/netns"
+
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// Attach gives the pod in the namespace at netnsPath its link, address and routes, and returns the address.
-// Repeated, it repairs what is missing and returns the same address, also after a restart of the agent. After
-// an error the address stays taken until Detach. ErrNoAddress says that the subnet is full.
-func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (netip.Addr, error) {
+// Attach gives the pod in the namespace at netnsPath its link, addresses and routes, and returns the addresses.
+// Repeated, it repairs what is missing and returns the same addresses, also after a restart of the agent. After
+// an error the addresses stay taken until Detach. ErrNoAddress says that the subnet is full.
+func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.Addrs, error) {
 	if uid == "" {
-		return netip.Addr{}, errors.New("network: attach: the pod has no UID")
+		return nil, errors.New("network: attach: the pod has no UID")
 	}
 	defer n.cfg.AddressesChanged()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err := ctx.Err(); err != nil {
-		return netip.Addr{}, err
+		return nil, err
 	}
 	pod, err := netns.GetFromPath(netnsPath)
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("network: open the pod's namespace %s: %w", netnsPath, err)
+		return nil, fmt.Errorf("network: open the pod's namespace %s: %w", netnsPath, err)
 	}
 	defer pod.Close()
 	if pod.Equal(n.node.ns) {
-		return netip.Addr{}, fmt.Errorf("network: %s is the node's own namespace: a pod in the host's network has no link", netnsPath)
+		return nil, fmt.Errorf("network: %s is the node's own namespace: a pod in the host's network has no link", netnsPath)
 	}
-	addr, err := n.leases.take(uid)
-	if err != nil {
-		return netip.Addr{}, err
+	var addrs dualstack.Addrs
+	for _, l := range n.leases {
+		addr, err := l.take(uid)
+		if err != nil {
+			return nil, err
+		}
+		addrs = append(addrs, addr)
 	}
-	if err := n.links.attach(ctx, linkName(uid), pod, addr); err != nil {
-		return netip.Addr{}, fmt.Errorf("network: attach pod %s: %w", uid, err)
+	if err := n.links.attach(ctx, LinkName(uid), pod, addrs); err != nil {
+		return nil, fmt.Errorf("network: attach pod %s: %w", uid, err)
 	}
-	return addr, nil
+	return addrs, nil
 }
 
-// Detach removes the pod's link and gives its address back. Detaching a pod without a link is not an error.
+// Detach removes the pod's link and gives its addresses back. Detaching a pod without a link is not an error.
 func (n *Network) Detach(ctx context.Context, uid string) error {
 	defer n.cfg.AddressesChanged()
 	n.mu.Lock()
@@ -49,17 +53,17 @@ func (n *Network) Detach(ctx context.Context, uid string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := n.links.remove(linkName(uid)); err != nil {
+	if err := n.links.remove(LinkName(uid)); err != nil {
 		return fmt.Errorf("network: detach pod %s: %w", uid, err)
 	}
-	return n.leases.release(func(have string) bool { return have == uid })
+	return releaseAll(n.leases, func(have string) bool { return have == uid })
 }
 
-// Addresses returns the address of each pod that has one, by UID.
-func (n *Network) Addresses() map[string]netip.Addr {
+// Addresses returns the addresses of each pod that has some, by UID.
+func (n *Network) Addresses() map[string]dualstack.Addrs {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return maps.Clone(n.leases.state.Pods)
+	return addressesOf(n.leases)
 }
 
 // Sweep removes links and addresses of all pods but those whose UIDs are in keep: what a crash left behind.
@@ -67,7 +71,7 @@ func (n *Network) Sweep(keep []string) error {
 	uids := make(map[string]bool, len(keep))
 	names := make(map[string]bool, len(keep))
 	for _, uid := range keep {
-		uids[uid], names[linkName(uid)] = true, true
+		uids[uid], names[LinkName(uid)] = true, true
 	}
 	defer n.cfg.AddressesChanged()
 	n.mu.Lock()
@@ -75,5 +79,5 @@ func (n *Network) Sweep(keep []string) error {
 	if err := n.links.removeAllBut(names); err != nil {
 		return fmt.Errorf("network: sweep: %w", err)
 	}
-	return n.leases.release(func(uid string) bool { return !uids[uid] })
+	return releaseAll(n.leases, func(uid string) bool { return !uids[uid] })
 }

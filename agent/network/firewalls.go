@@ -9,24 +9,26 @@ import (
 	"github.com/holt-project/holt/internal/firewall"
 )
 
-// firewallName identifies the agent's rules in other programs' chains.
-const firewallName = "pods"
-
-// firewalls keeps the machine's other firewalls open for pods. Only Run uses it.
+// firewalls keeps the machine's other firewalls open for the pods' packets of one family. Only Run calls check.
 type firewalls struct {
-	cfg Config
-	log *slog.Logger
+	traffic firewall.Traffic
+	warn    func(reason, message string)
+	log     *slog.Logger
 
 	// The last check's results, so that each is reported once.
 	blocked []firewall.Block
 	failure string
 }
 
+func newFirewalls(s stack, warn func(reason, message string), log *slog.Logger) *firewalls {
+	return &firewalls{warn: warn, log: log, traffic: firewall.Traffic{
+		Name: nameFor("pods", s.nodeIP), Interface: linkPrefix + "*", Sources: s.cluster, Local: s.services, Mark: LocalMark,
+	}}
+}
+
 // check runs in the node's namespace.
 func (f *firewalls) check() {
-	report, err := firewall.Allow(firewall.Traffic{
-		Name: firewallName, Interface: linkPrefix + "*", Sources: f.cfg.ClusterCIDR, Local: f.cfg.ServiceCIDR,
-	})
+	report, err := firewall.Allow(f.traffic)
 	if err != nil && err.Error() != f.failure {
 		f.log.Warn("the machine's firewall cannot be checked or opened for pods", "error", err)
 	}
@@ -37,7 +39,7 @@ func (f *firewalls) check() {
 	for _, b := range report.Blocked {
 		if !slices.Contains(f.blocked, b) {
 			f.log.Warn("a firewall seems to drop the traffic of pods; the command allows it", "chain", b.Chain, "command", b.Command)
-			f.cfg.Warn("FirewallBlocksPods", fmt.Sprintf("The chain %q seems to drop the traffic of pods. To allow it, run: %s", b.Chain, b.Command))
+			f.warn("FirewallBlocksPods", fmt.Sprintf("The chain %q seems to drop the traffic of pods. To allow it, run: %s", b.Chain, b.Command))
 		}
 	}
 	f.blocked, f.failure = report.Blocked, fmt.Sprint(err)

@@ -10,12 +10,13 @@ import (
 	"path/filepath"
 
 	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // ErrNoAddress says that the node's pod subnet has no free address.
 var ErrNoAddress = errors.New("network: no free pod address on this node")
 
-// leases is the durable record of which pod has which address. Its user serialises all calls.
+// leases is the durable record of which pod has which address of one family. Its user serialises all calls.
 type leases struct {
 	path   string
 	prefix netip.Prefix
@@ -32,7 +33,7 @@ type leaseFile struct {
 // openLeases reads the record. A power cut can tear the record, but it also ends all pods. So a damaged record counts as
 // empty unless pods are attached.
 func openLeases(dir string, prefix netip.Prefix, podsAttached bool) (*leases, error) {
-	l := &leases{path: filepath.Join(dir, "addresses.json"), prefix: prefix}
+	l := &leases{path: filepath.Join(dir, nameFor("addresses", prefix.Addr())+".json"), prefix: prefix}
 	raw, err := os.ReadFile(l.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -60,14 +61,12 @@ func (l *leases) take(uid string) (netip.Addr, error) {
 	for _, a := range l.state.Pods {
 		used[a] = true
 	}
-	first, count := l.usable()
-	start := uint32(0)
-	if l.prefix.Contains(l.state.Last) && !l.state.Last.Less(first) {
-		start = number(l.state.Last) - number(first) + 1
-	}
-	for i := range count {
-		a := address(number(first) + (start+i)%count)
-		if used[a] {
+	a := l.state.Last
+	for range len(used) + 1 {
+		if a = a.Next(); !l.usable(a) {
+			a = l.prefix.Addr().Next()
+		}
+		if used[a] || !l.usable(a) {
 			continue
 		}
 		before := l.state.Last
@@ -82,23 +81,27 @@ func (l *leases) take(uid string) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("%w: %s is full", ErrNoAddress, l.prefix)
 }
 
-// usable is the part of the subnet that pods may have: not the first address (the node's VXLAN device has
-// it) and not the last, which some hosts take for a broadcast.
-func (l *leases) usable() (first netip.Addr, count uint32) {
-	total := uint32(1) << (32 - l.prefix.Bits())
-	if total < 4 {
-		return l.prefix.Addr(), 0
+// usable reports whether a pod may have the address. The subnet's first address is the node's, and some hosts take the
+// last one for a broadcast.
+func (l *leases) usable(a netip.Addr) bool {
+	return l.prefix.Contains(a.Prev()) && l.prefix.Contains(a.Next())
+}
+
+func addressesOf(families []*leases) map[string]dualstack.Addrs {
+	pods := map[string]dualstack.Addrs{}
+	for _, l := range families {
+		for uid, a := range l.state.Pods {
+			pods[uid] = append(pods[uid], a)
+		}
 	}
-	return l.prefix.Addr().Next(), total - 2
+	return pods
 }
 
-func number(a netip.Addr) uint32 {
-	b := a.As4()
-	return uint32(b[0])<<24 | uint32(b[1])<<16 | uint32(b[2])<<8 | uint32(b[3])
-}
-
-func address(n uint32) netip.Addr {
-	return netip.AddrFrom4([4]byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)})
+func releaseAll(families []*leases, drop func(uid string) bool) (err error) {
+	for _, l := range families {
+		err = errors.Join(err, l.release(drop))
+	}
+	return err
 }
 
 // release gives back the addresses of the pods that drop names.

@@ -24,15 +24,12 @@ const (
 	linkDigits = unix.IFNAMSIZ - 1 - len(linkPrefix)
 )
 
-// gateway is every pod's next hop: the node's end of its own link answers for it.
-var gateway = netip.AddrFrom4([4]byte{169, 254, 1, 1})
-
 // gatewayMAC is the MAC of the node's end of every link. udev replaces a MAC that the kernel chose, and a pod that
 // had learned the first one would be cut off until its ARP entry expired.
 var gatewayMAC = net.HardwareAddr{0x02, 0x48, 169, 254, 1, 1}
 
-// linkName is the node's end of a pod's link.
-func linkName(uid string) string {
+// LinkName is the node's end of a pod's link.
+func LinkName(uid string) string {
 	sum := sha256.Sum256([]byte(uid))
 	return linkPrefix + hex.EncodeToString(sum[:])[:linkDigits]
 }
@@ -43,7 +40,7 @@ type links struct {
 	overlay *overlay
 }
 
-func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addr netip.Addr) error {
+func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addrs []netip.Addr) error {
 	pod, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	if err != nil {
 		return fmt.Errorf("open netlink in the pod: %w", err)
@@ -53,14 +50,24 @@ func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addr
 	if err != nil {
 		return err
 	}
-	if err := configurePod(pod, addr); err != nil {
-		return fmt.Errorf("configure the pod's end: %w", err)
+	end, err := pod.LinkByName(podLink)
+	if err == nil {
+		err = errors.Join(raiseLoopback(pod), pod.LinkSetUp(end), l.node.nl.LinkSetUp(link))
 	}
-	if err := l.configureNode(link, addr); err != nil {
-		return fmt.Errorf("configure the node's end: %w", err)
+	if err != nil {
+		return fmt.Errorf("raise the link: %w", err)
 	}
-	for end, h := range map[string]*netlink.Handle{name: l.node.nl, podLink: pod} {
-		if err := awaitCarrier(ctx, h, end); err != nil {
+	if err := errors.Join(awaitCarrier(ctx, l.node.nl, name), awaitCarrier(ctx, pod, podLink)); err != nil {
+		return err
+	}
+	for _, addr := range addrs {
+		if err := configurePod(ctx, pod, end, addr); err != nil {
+			return fmt.Errorf("configure the pod's end: %w", err)
+		}
+		if err := l.configureNode(link, addr); err != nil {
+			return fmt.Errorf("configure the node's end: %w", err)
+		}
+		if err := awaitAddress(ctx, l.node.nl, link, gatewayFor(addr)); err != nil {
 			return err
 		}
 	}
@@ -71,22 +78,26 @@ func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addr
 // raised first send a moment later, and drops what it is given before: the pod's first answer would be lost and
 // its peer would wait a second to ask again. In newer kernels the question itself brings the link there.
 func awaitCarrier(ctx context.Context, h *netlink.Handle, name string) error {
+	return poll(ctx, name, func() (bool, error) {
+		link, err := h.LinkByName(name)
+		return err == nil && link.Attrs().OperState == netlink.OperUp, err
+	})
+}
+
+// poll waits for work that the kernel does in the background.
+func poll(ctx context.Context, what string, done func() (bool, error)) error {
 	const limit, pause = 5 * time.Second, time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		link, err := h.LinkByName(name)
-		if err != nil {
-			return fmt.Errorf("find %s: %w", name, err)
-		}
-		if link.Attrs().OperState == netlink.OperUp {
+		ok, err := done()
+		if ok {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s does not come up: %w", name, ctx.Err())
-		case <-time.After(pause):
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return fmt.Errorf("%s does not come up: %w", what, err)
 		}
+		sleep(ctx, pause)
 	}
 }
 
@@ -126,7 +137,7 @@ func paired(node netlink.Link, pod *netlink.Handle) bool {
 // mtu is what fits into the uplink, with room for VXLAN's headers where there may be any.
 func (l *links) mtu() (int, error) {
 	const ethernet = 1500
-	up, err := l.node.uplink()
+	up, err := l.node.uplink(l.node.ips[0])
 	if err != nil {
 		return 0, err
 	}
@@ -134,75 +145,6 @@ func (l *links) mtu() (int, error) {
 		return ethernet - l.overlay.headers(), nil
 	}
 	return up.Attrs().MTU - l.overlay.headers(), nil
-}
-
-func (l *links) configureNode(link netlink.Link, addr netip.Addr) error {
-	own := &netlink.Addr{IPNet: host(gateway), Scope: int(netlink.SCOPE_LINK), Flags: unix.IFA_F_NOPREFIXROUTE}
-	if err := l.node.nl.AddrReplace(link, own); err != nil {
-		return fmt.Errorf("address: %w", err)
-	}
-	if err := l.node.nl.LinkSetUp(link); err != nil {
-		return fmt.Errorf("raise: %w", err)
-	}
-	route := &netlink.Route{
-		LinkIndex: link.Attrs().Index, Dst: host(addr), Src: l.node.ip.AsSlice(),
-		Scope: netlink.SCOPE_LINK, Protocol: routeProtocol,
-	}
-	if err := l.node.nl.RouteReplace(route); err != nil {
-		return fmt.Errorf("route: %w", err)
-	}
-	return nil
-}
-
-// restore configures the node's end of each pod's link again if its address or route is missing.
-func (l *links) restore(rs routes, pods map[string]netip.Addr) (changed bool, err error) {
-	addressed, err := l.node.linksWith(gateway)
-	if err != nil {
-		return false, err
-	}
-	for uid, addr := range pods {
-		r, ok := rs.have[routeKey{unix.RT_TABLE_MAIN, netip.PrefixFrom(addr, 32)}]
-		if ok && slices.Contains(addressed, r.LinkIndex) {
-			continue
-		}
-		link, linkErr := l.node.nl.LinkByName(linkName(uid))
-		if linkErr == nil {
-			linkErr = l.configureNode(link, addr)
-		}
-		changed = changed || linkErr == nil
-		if ignore(linkErr, unix.ENODEV) != nil { // a link ends with its pod's namespace
-			err = errors.Join(err, fmt.Errorf("link of pod %s: %w", uid, linkErr))
-		}
-	}
-	return changed, err
-}
-
-func configurePod(pod *netlink.Handle, addr netip.Addr) error {
-	lo, err := pod.LinkByName("lo")
-	if err == nil {
-		err = pod.LinkSetUp(lo)
-	}
-	if err != nil {
-		return fmt.Errorf("loopback: %w", err)
-	}
-	link, err := pod.LinkByName(podLink)
-	if err != nil {
-		return fmt.Errorf("find %s: %w", podLink, err)
-	}
-	if err := pod.AddrReplace(link, &netlink.Addr{IPNet: host(addr)}); err != nil {
-		return fmt.Errorf("address: %w", err)
-	}
-	if err := pod.LinkSetUp(link); err != nil {
-		return fmt.Errorf("raise: %w", err)
-	}
-	all := ipnet(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
-	route := &netlink.Route{
-		LinkIndex: link.Attrs().Index, Dst: all, Gw: gateway.AsSlice(), Flags: int(netlink.FLAG_ONLINK),
-	}
-	if err := pod.RouteReplace(route); err != nil {
-		return fmt.Errorf("route: %w", err)
-	}
-	return nil
 }
 
 // remove removes a pod's link, if there is one.

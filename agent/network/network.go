@@ -10,91 +10,30 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/firewall"
 )
-
-// OverlayAnnotation is the annotation by which a Node tells its peers its Overlay.
-const OverlayAnnotation = "holt.dev/overlay"
-
-// Overlay says when pod subnets of other nodes are reached over VXLAN.
-type Overlay string
-
-const (
-	// OverlayAuto uses VXLAN across routers, and where a probe finds that pod addresses are dropped. It is the default.
-	OverlayAuto Overlay = "auto"
-	// OverlayAlways uses it for every peer that can receive it.
-	OverlayAlways Overlay = "always"
-	// OverlayNever refuses peers that only VXLAN would reach.
-	OverlayNever Overlay = "never"
-)
-
-// Validate accepts the three settings and the empty one, which means OverlayAuto.
-func (o Overlay) Validate() error {
-	switch o {
-	case "", OverlayAuto, OverlayAlways, OverlayNever:
-		return nil
-	}
-	return fmt.Errorf("--overlay must be auto, always or never, not %q", o)
-}
-
-// Config describes the node. All prefixes and addresses are IPv4.
-type Config struct {
-	Node        string
-	NodeIP      netip.Addr   // an address of this machine; peers route to it
-	PodCIDR     netip.Prefix // this node's part of ClusterCIDR
-	ClusterCIDR netip.Prefix // all pods of the cluster
-	ServiceCIDR netip.Prefix
-	StateDir    string // made when it does not exist
-	Overlay     Overlay
-	// AddressesChanged is called when the result of Addresses may have changed. It must not block, and may be nil.
-	AddressesChanged func()
-	// Warn reports a fault that needs an administrator, for an event of the Node. It may be nil.
-	Warn func(reason, message string)
-}
-
-func (c Config) validate() error {
-	if !c.NodeIP.Is4() {
-		return fmt.Errorf("network: the node's address must be IPv4, not %q", c.NodeIP)
-	}
-	for name, p := range map[string]netip.Prefix{
-		"pod subnet": c.PodCIDR, "cluster subnet": c.ClusterCIDR, "service range": c.ServiceCIDR,
-	} {
-		if !p.IsValid() || !p.Addr().Is4() || p != p.Masked() {
-			return fmt.Errorf("network: the %s must be an IPv4 prefix such as 10.42.0.0/16, not %q", name, p)
-		}
-	}
-	switch {
-	case !within(c.ClusterCIDR, c.PodCIDR):
-		return fmt.Errorf("network: the pod subnet %s is not in the cluster subnet %s", c.PodCIDR, c.ClusterCIDR)
-	case c.ServiceCIDR.Overlaps(c.ClusterCIDR):
-		return fmt.Errorf("network: the service range %s overlaps the cluster subnet %s", c.ServiceCIDR, c.ClusterCIDR)
-	case c.ServiceCIDR.Contains(c.NodeIP) || c.ClusterCIDR.Contains(c.NodeIP):
-		return fmt.Errorf("network: the node's address %s is in a range of pods or services; choose other ranges", c.NodeIP)
-	case c.StateDir == "":
-		return errors.New("network: no state folder given")
-	}
-	return c.Overlay.Validate()
-}
-
-func within(outer, inner netip.Prefix) bool {
-	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
-}
 
 // Network is a node's part of the pod network. Make it with Setup.
 type Network struct {
 	cfg       Config
 	log       *slog.Logger
 	node      *node
+	tables    *tables
 	filter    *filter
-	firewalls *firewalls
-	wakeups   chan struct{} // see wake
+	firewalls []*firewalls
+	wakeups   *wakeups
 
-	mu      sync.Mutex // one change of links and routes at a time; guards what follows
-	leases  *leases
-	links   *links
-	overlay *overlay
-	peering *peering
+	serviceRanges atomic.Pointer[dualstack.Prefixes]
+
+	mu         sync.Mutex // one change of links and routes at a time; guards what follows
+	leases     []*leases  // in the order of the families
+	links      *links
+	overlay    *overlay
+	peering    *peering
+	forwarding forwarding
 }
 
 // Setup prepares the network namespace of the calling thread: forwarding, the service range, the way back
@@ -113,14 +52,15 @@ func Setup(ctx context.Context, cfg Config, log *slog.Logger) (*Network, error) 
 	// What is opened and what is prepared must be the same namespace.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	node, err := openNode(cfg.NodeIP)
+	node, err := openNode(cfg.NodeIPs)
 	if err != nil {
 		return nil, err
 	}
 	n := newNetwork(cfg, node, log)
 	attached, err := n.links.list()
-	if err == nil {
-		n.leases, err = openLeases(cfg.StateDir, cfg.PodCIDR, len(attached) > 0)
+	for _, s := range cfg.stacks() {
+		l, openErr := openLeases(cfg.StateDir, s.subnet, len(attached) > 0)
+		n.leases, err = append(n.leases, l), errors.Join(err, openErr)
 	}
 	if err != nil {
 		n.Close()
@@ -141,26 +81,37 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 	if cfg.Warn == nil {
 		cfg.Warn = func(string, string) {}
 	}
-	overlay := &overlay{node: node, use: cfg.Overlay, podCIDR: cfg.PodCIDR}
-	return &Network{
-		cfg: cfg, log: log, node: node, overlay: overlay, wakeups: make(chan struct{}, 1),
-		filter:    &filter{ns: node.ns, chains: ruleset(cfg, netip.AddrPort{}, netip.AddrPort{}), elements: map[element]bool{}},
-		firewalls: &firewalls{cfg: cfg, log: log},
-		links:     &links{node: node, overlay: overlay},
-		peering:   &peering{cfg: cfg, node: node, overlay: overlay, prober: &prober{peers: map[netip.Addr]*probeState{}}},
+	overlay := &overlay{node: node, use: cfg.Overlay, stacks: cfg.stacks()}
+	wakeups := &wakeups{signal: make(chan struct{}, 1)}
+	tables := &tables{node: node, wake: wakeups.forTables}
+	n := &Network{
+		cfg: cfg, log: log, node: node, overlay: overlay, wakeups: wakeups, tables: tables, filter: newFilter(cfg, tables),
+		links:   &links{node: node, overlay: overlay},
+		peering: &peering{cfg: cfg, node: node, overlay: overlay, probers: map[int]*prober{}},
 	}
+	for _, s := range cfg.stacks() {
+		n.firewalls = append(n.firewalls, newFirewalls(s, cfg.Warn, log))
+		n.peering.probers[familyOf(s.nodeIP)] = &prober{peers: map[netip.Addr]*probeState{}}
+	}
+	n.serviceRanges.Store(&cfg.ServiceCIDRs)
+	n.KeepTable(tableName, n.filter.ensure)
+	return n
 }
 
 // setup runs in the node's namespace. It also removes the rules and routes of an earlier configuration or release.
 func (n *Network) setup() error {
-	if err := errors.Join(checkTableIsFree(n.node), n.node.raiseLoopback()); err != nil {
+	if err := errors.Join(checkIPv6(n.cfg.NodeIPs), checkTableIsFree(n.node), raiseLoopback(n.node.nl)); err != nil {
 		return err
+	}
+	for _, ip := range n.node.ips {
+		if _, err := n.node.uplink(ip); err != nil {
+			return err
+		}
 	}
 	if _, err := n.ensureRouting(); err != nil {
 		return err
 	}
-	_, _, err := n.filter.ensure()
-	return err
+	return n.filter.setLayout(func(*layout) {})
 }
 
 // Close gives back descriptors and changes nothing in the kernel: pods keep their network.
@@ -177,10 +128,15 @@ func (n *Network) Teardown() error {
 	defer n.mu.Unlock()
 	err := errors.Join(
 		n.links.removeAllBut(nil), n.overlay.remove(),
-		removeRoutes(n.node), removeRules(n.node), n.filter.remove(),
-		n.node.enter(func() error { return firewall.Remove(firewallName) }))
+		removeRoutes(n.node), removeRules(n.node), n.filter.remove())
+	for _, f := range n.firewalls {
+		err = errors.Join(err, n.node.enter(func() error { return firewall.Remove(f.traffic.Name) }))
+	}
 	if err != nil {
 		return fmt.Errorf("network: tear down: %w", err)
 	}
-	return n.leases.destroy()
+	for _, l := range n.leases {
+		err = errors.Join(err, l.destroy())
+	}
+	return err
 }

@@ -120,11 +120,11 @@ func TestPeersThatCannotBeRightAreRefused(t *testing.T) {
 	a, b := twoNodes(t)
 	good := b.peer()
 	for name, bad := range map[string]network.Peer{
-		"a subnet outside":        {Node: "x", NodeIP: netip.MustParseAddr("192.0.2.7"), PodCIDR: netip.MustParsePrefix("0.0.0.0/0")},
-		"this node's subnet":      {Node: "x", NodeIP: netip.MustParseAddr("192.0.2.7"), PodCIDR: a.cfg.PodCIDR},
-		"this node's address":     {Node: "x", NodeIP: a.cfg.NodeIP, PodCIDR: netip.MustParsePrefix("10.42.9.0/24")},
-		"an address of a service": {Node: "x", NodeIP: netip.MustParseAddr("10.43.0.1"), PodCIDR: netip.MustParsePrefix("10.42.9.0/24")},
-		"no subnet":               {Node: "x", NodeIP: netip.MustParseAddr("192.0.2.7")},
+		"a subnet outside":        {Node: "x", NodeIPs: addrs("192.0.2.7"), PodCIDRs: prefixes("0.0.0.0/0")},
+		"this node's subnet":      {Node: "x", NodeIPs: addrs("192.0.2.7"), PodCIDRs: a.cfg.PodCIDRs},
+		"this node's address":     {Node: "x", NodeIPs: a.cfg.NodeIPs, PodCIDRs: prefixes("10.42.9.0/24")},
+		"an address of a service": {Node: "x", NodeIPs: addrs("10.43.0.1"), PodCIDRs: prefixes("10.42.9.0/24")},
+		"no subnet":               {Node: "x", NodeIPs: addrs("192.0.2.7")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := state(t, a.NS)
@@ -154,7 +154,7 @@ func TestAttachKeepsAddressOverRestart(t *testing.T) {
 	ns, addr := n.pod(t, "one")
 	serveAddress(t, ns, ":8080")
 	again, err := n.net.Attach(t.Context(), "one", ns.Path())
-	if err != nil || again != addr {
+	if err != nil || again[0] != addr {
 		t.Fatalf("attached again: got %v, %v; want %v", again, err, addr)
 	}
 	before := state(t, n.NS)
@@ -167,7 +167,7 @@ func TestAttachKeepsAddressOverRestart(t *testing.T) {
 	wantAnswer(t, n.NS, addr.String()+":8080", "192.0.2.1")
 	fresh := nstest.New(t) // the pod's sandbox was made anew
 	again, err = n.net.Attach(t.Context(), "one", fresh.Path())
-	if err != nil || again != addr {
+	if err != nil || again[0] != addr {
 		t.Fatalf("attached to a new namespace: got %v, %v; want %v", again, err, addr)
 	}
 	serveAddress(t, fresh, ":9090")
@@ -176,7 +176,7 @@ func TestAttachKeepsAddressOverRestart(t *testing.T) {
 
 func TestAddressesAreUsedInTurn(t *testing.T) {
 	n := oneNode(t)
-	n.cfg.PodCIDR = netip.MustParsePrefix("10.42.1.0/29") // six addresses
+	n.cfg.PodCIDRs = prefixes("10.42.1.0/29") // six addresses
 	n.setup(t)
 	_, first := n.pod(t, "first")
 	if err := n.net.Detach(t.Context(), "first"); err != nil {
@@ -264,11 +264,11 @@ func TestSetupRefusesWhatCannotWork(t *testing.T) {
 	n := oneNode(t)
 	before := state(t, n.NS)
 	for name, change := range map[string]func(*network.Config){
-		"address of another machine": func(c *network.Config) { c.NodeIP = netip.MustParseAddr("192.0.2.77") },
-		"pods outside the cluster":   func(c *network.Config) { c.PodCIDR = netip.MustParsePrefix("10.99.0.0/24") },
-		"services among the pods":    func(c *network.Config) { c.ServiceCIDR = netip.MustParsePrefix("10.42.128.0/17") },
-		"no service range":           func(c *network.Config) { c.ServiceCIDR = netip.Prefix{} },
-		"IPv6":                       func(c *network.Config) { c.NodeIP = netip.IPv6Loopback() },
+		"address of another machine": func(c *network.Config) { c.NodeIPs = addrs("192.0.2.77") },
+		"pods outside the cluster":   func(c *network.Config) { c.PodCIDRs = prefixes("10.99.0.0/24") },
+		"services among the pods":    func(c *network.Config) { c.ServiceCIDRs = prefixes("10.42.128.0/17") },
+		"no service range":           func(c *network.Config) { c.ServiceCIDRs = nil },
+		"IPv6":                       func(c *network.Config) { c.NodeIPs = addrs("::1") },
 		"unknown overlay":            func(c *network.Config) { c.Overlay = "maybe" },
 	} {
 		t.Run(name, func(t *testing.T) {

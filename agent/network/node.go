@@ -5,23 +5,26 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"runtime"
 
+	rawnetlink "github.com/mdlayher/netlink"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // node is the node's network namespace, and the descriptors to change it by.
 type node struct {
-	ip netip.Addr      // the node's address
-	ns netns.NsHandle  // owned
-	nl *netlink.Handle // bound to ns; owned
+	ips       dualstack.Addrs  // the node's addresses
+	ns        netns.NsHandle   // owned
+	nl        *netlink.Handle  // bound to ns; owned
+	netfilter *rawnetlink.Conn // bound to ns; owned
 }
 
 // openNode opens the namespace of the calling thread, to which the caller is locked.
-func openNode(ip netip.Addr) (*node, error) {
+func openNode(ips dualstack.Addrs) (*node, error) {
 	ns, err := netns.Get()
 	if err != nil {
 		return nil, fmt.Errorf("network: open the namespace: %w", err)
@@ -31,11 +34,18 @@ func openNode(ip netip.Addr) (*node, error) {
 		_ = ns.Close()
 		return nil, fmt.Errorf("network: open netlink: %w", err)
 	}
-	return &node{ip: ip, ns: ns, nl: nl}, nil
+	netfilter, err := rawnetlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		nl.Close()
+		_ = ns.Close()
+		return nil, fmt.Errorf("network: open nftables: %w", err)
+	}
+	return &node{ips: ips, ns: ns, nl: nl, netfilter: netfilter}, nil
 }
 
 func (n *node) close() {
 	n.nl.Close()
+	_ = n.netfilter.Close()
 	_ = n.ns.Close()
 }
 
@@ -63,25 +73,10 @@ func (n *node) enter(f func() error) error {
 	return <-result
 }
 
-// ensureForwarding turns forwarding on in the namespace of the calling thread.
-func ensureForwarding(uplink string) (changed bool, err error) {
-	for _, name := range []string{"ip_forward", "conf/" + uplink + "/forwarding"} {
-		file := "/proc/sys/net/ipv4/" + name
-		if value, err := os.ReadFile(file); err == nil && string(value) != "0\n" {
-			continue
-		}
-		if err := os.WriteFile(file, []byte("1"), 0o644); err != nil {
-			return changed, fmt.Errorf("turn on forwarding: %w", err)
-		}
-		changed = true
-	}
-	return changed, nil
-}
-
-func (n *node) raiseLoopback() error {
-	link, err := n.nl.LinkByIndex(loopbackIndex)
+func raiseLoopback(h *netlink.Handle) error {
+	link, err := h.LinkByIndex(loopbackIndex)
 	if err == nil {
-		err = n.nl.LinkSetUp(link)
+		err = h.LinkSetUp(link)
 	}
 	if err != nil {
 		return fmt.Errorf("raise the loopback: %w", err)
@@ -89,9 +84,18 @@ func (n *node) raiseLoopback() error {
 	return nil
 }
 
+// families returns the kernel's numbers of the node's families.
+func (n *node) families() []int {
+	var families []int
+	for _, ip := range n.ips {
+		families = append(families, familyOf(ip))
+	}
+	return families
+}
+
 // linksWith returns the indexes of the links that have an address.
 func (n *node) linksWith(addr netip.Addr) ([]int, error) {
-	addrs, err := settled(func() ([]netlink.Addr, error) { return n.nl.AddrList(nil, netlink.FAMILY_V4) })
+	addrs, err := settled(func() ([]netlink.Addr, error) { return n.nl.AddrList(nil, familyOf(addr)) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
@@ -104,16 +108,16 @@ func (n *node) linksWith(addr netip.Addr) ([]int, error) {
 	return indexes, nil
 }
 
-// uplink is the link that carries the node's address.
-func (n *node) uplink() (netlink.Link, error) {
-	indexes, err := n.linksWith(n.ip)
+// uplink is the link that carries an address of the node.
+func (n *node) uplink(ip netip.Addr) (netlink.Link, error) {
+	indexes, err := n.linksWith(ip)
 	if err != nil {
 		return nil, err
 	}
 	if len(indexes) > 0 {
 		return n.nl.LinkByIndex(indexes[0])
 	}
-	return nil, fmt.Errorf("no link of this machine has the node's address %s: set the node's address to one that it has", n.ip)
+	return nil, fmt.Errorf("no link of this machine has the node's address %s: set the node's address to one that it has", ip)
 }
 
 // settled repeats a dump that the kernel says was disturbed by a change; each is complete or an error.
@@ -131,7 +135,14 @@ func ipnet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-func host(a netip.Addr) *net.IPNet { return ipnet(netip.PrefixFrom(a, a.BitLen())) }
+func host(a netip.Addr) *net.IPNet { return ipnet(single(a)) }
+
+func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+
+// everything returns the destination of a family's default route.
+func everything(like netip.Addr) netip.Prefix {
+	return netip.PrefixFrom(dualstack.Unspecified(like), 0)
+}
 
 // ignore returns nil for a missing link and for the given errors, which say that the wanted state holds already.
 func ignore(err error, wanted ...error) error {

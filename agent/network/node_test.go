@@ -19,13 +19,23 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/nstest"
 )
 
 var (
-	clusterCIDR = netip.MustParsePrefix("10.42.0.0/16")
-	serviceCIDR = netip.MustParsePrefix("10.43.0.0/16")
+	clusterCIDR = prefixes("10.42.0.0/16")
+	serviceCIDR = prefixes("10.43.0.0/16")
 )
+
+func addrs(texts ...string) (all []netip.Addr) {
+	for _, text := range texts {
+		all = append(all, netip.MustParseAddr(text))
+	}
+	return all
+}
+
+var prefixes = dualstack.ValidPrefixes
 
 // node is a host of the test: a namespace, and its pods' network.
 type node struct {
@@ -38,10 +48,10 @@ type node struct {
 func newNode(t *testing.T, number int, ip string) *node {
 	t.Helper()
 	return &node{NS: nstest.New(t), cfg: network.Config{
-		Node:        fmt.Sprintf("node%d", number),
-		NodeIP:      netip.MustParseAddr(ip),
-		PodCIDR:     netip.MustParsePrefix(fmt.Sprintf("10.42.%d.0/24", number)),
-		ClusterCIDR: clusterCIDR, ServiceCIDR: serviceCIDR, StateDir: t.TempDir(), Overlay: network.OverlayAuto,
+		Node:         fmt.Sprintf("node%d", number),
+		NodeIPs:      addrs(ip),
+		PodCIDRs:     prefixes(fmt.Sprintf("10.42.%d.0/24", number)),
+		ClusterCIDRs: clusterCIDR, ServiceCIDRs: serviceCIDR, StateDir: t.TempDir(), Overlay: network.OverlayAuto,
 	}}
 }
 
@@ -106,7 +116,7 @@ func await(t *testing.T, what string, holds func() bool) {
 }
 
 func (n *node) peer() network.Peer {
-	return network.Peer{Node: n.cfg.Node, NodeIP: n.cfg.NodeIP, PodCIDR: n.cfg.PodCIDR, Overlay: n.cfg.Overlay}
+	return network.Peer{Node: n.cfg.Node, NodeIPs: n.cfg.NodeIPs, PodCIDRs: n.cfg.PodCIDRs, Overlay: n.cfg.Overlay}
 }
 
 func (n *node) pod(t *testing.T, uid string) (*nstest.NS, netip.Addr) {
@@ -116,7 +126,7 @@ func (n *node) pod(t *testing.T, uid string) (*nstest.NS, netip.Addr) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return ns, addr
+	return ns, addr[0]
 }
 
 // oneNode is a node alone, with its uplink to nowhere.
@@ -157,7 +167,7 @@ func ask(t *testing.T, ns *nstest.NS, addr string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	c, err := ns.Dial(ctx, "tcp4", addr)
+	c, err := ns.Dial(ctx, "tcp", addr)
 	if err != nil {
 		return "", err
 	}

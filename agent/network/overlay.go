@@ -1,6 +1,8 @@
 package network
 
 import (
+	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -16,36 +18,81 @@ const (
 	overlayID   = 72
 	overlayPort = 4789 // RFC 7348
 
-	vxlanOverhead = 50
+	// The outer IP header, UDP, VXLAN and the inner Ethernet header.
+	overheadIPv4, overheadIPv6 = 50, 70
+	leastMTUIPv6               = 1280 // RFC 8200
 )
 
 // overlay is the VXLAN device to the peers that plain routes do not reach. It exists only while there are such peers.
+// It carries both families between the nodes' primary addresses.
 type overlay struct {
-	node    *node
-	use     Overlay
-	podCIDR netip.Prefix
+	node   *node
+	use    Overlay
+	stacks []stack
 }
 
 // overlayMAC follows from a node's address, so that nodes need not tell each other.
 func overlayMAC(node netip.Addr) net.HardwareAddr {
+	if node.Is6() {
+		sum := sha256.Sum256(node.AsSlice())
+		return append(net.HardwareAddr{0x06}, sum[:5]...)
+	}
 	ip := node.As4()
 	return net.HardwareAddr{0x02, 0x48, ip[0], ip[1], ip[2], ip[3]}
+}
+
+// overlayGateway returns the next hop to a subnet. It only selects the peer's MAC. The kernel refuses an IPv6 gateway that
+// another link has a route to, unless the gateway is link-local.
+func overlayGateway(s remoteSubnet) netip.Addr {
+	if s.prefix.Addr().Is4() {
+		return s.prefix.Addr()
+	}
+	gateway := [16]byte{0xfe, 0x80}
+	copy(gateway[10:], overlayMAC(s.peer.NodeIPs[0]))
+	return netip.AddrFrom16(gateway)
+}
+
+func (o *overlay) overhead() int {
+	if o.node.ips[0].Is6() {
+		return overheadIPv6
+	}
+	return overheadIPv4
+}
+
+// routes makes the device reach the subnets, and returns the routes through it. They are valid beside an error.
+func (o *overlay) routes(subnets []remoteSubnet) ([]netlink.Route, error) {
+	if len(subnets) == 0 {
+		return nil, nil
+	}
+	vx, err := o.ensure()
+	if err != nil {
+		return nil, err
+	}
+	var wanted []netlink.Route
+	for _, s := range subnets {
+		wanted = append(wanted, netlink.Route{
+			Table: unix.RT_TABLE_MAIN, LinkIndex: vx.Attrs().Index, Dst: ipnet(s.prefix), Gw: overlayGateway(s).AsSlice(),
+			// Answers to the overlay's own address come back through it, which a strict reverse-path check wants.
+			Flags: int(netlink.FLAG_ONLINK), Src: s.local.subnet.Addr().AsSlice(),
+		})
+	}
+	return wanted, o.setNeighbours(vx, subnets)
 }
 
 // headers is the room that a pod's link leaves for VXLAN's headers.
 func (o *overlay) headers() int {
 	if o.use == OverlayAlways {
-		return vxlanOverhead
+		return o.overhead()
 	}
 	if _, err := o.node.nl.LinkByName(overlayLink); err == nil {
-		return vxlanOverhead
+		return o.overhead()
 	}
 	return 0
 }
 
 // ensure makes the VXLAN device, or makes it anew when it was made for another uplink or address.
 func (o *overlay) ensure() (netlink.Link, error) {
-	up, err := o.node.uplink()
+	up, err := o.node.uplink(o.node.ips[0])
 	if err != nil {
 		return nil, err
 	}
@@ -54,18 +101,21 @@ func (o *overlay) ensure() (netlink.Link, error) {
 		return nil, fmt.Errorf("look for the overlay: %w", err)
 	}
 	vx, ok := link.(*netlink.Vxlan)
-	if !ok || vx.VtepDevIndex != up.Attrs().Index || !vx.SrcAddr.Equal(o.node.ip.AsSlice()) {
+	if !ok || vx.VtepDevIndex != up.Attrs().Index || !vx.SrcAddr.Equal(o.node.ips[0].AsSlice()) {
 		if link, err = o.make(up); err != nil {
 			return nil, fmt.Errorf("make the overlay: %w", err)
 		}
 	}
 	// Every write causes a notification, and so another pass of Run.
-	addressed, err := o.node.linksWith(o.podCIDR.Addr())
-	if err == nil && !slices.Contains(addressed, link.Attrs().Index) {
-		err = o.node.nl.AddrReplace(link, &netlink.Addr{IPNet: host(o.podCIDR.Addr()), Scope: int(netlink.SCOPE_LINK)})
-	}
-	if err == nil && link.Attrs().Flags&net.FlagUp == 0 {
+	if link.Attrs().Flags&net.FlagUp == 0 {
 		err = o.node.nl.LinkSetUp(link)
+	}
+	for _, s := range o.stacks {
+		addressed, listErr := o.node.linksWith(s.subnet.Addr())
+		if err = errors.Join(err, listErr); err == nil && !slices.Contains(addressed, link.Attrs().Index) {
+			err = errors.Join(o.node.nl.AddrReplace(link, singleAddress(s.subnet.Addr(), netlink.SCOPE_LINK)),
+				awaitAddress(context.Background(), o.node.nl, link, s.subnet.Addr())) // a route's source must be complete
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("configure the overlay, which needs UDP port %d: %w", overlayPort, err)
@@ -78,10 +128,13 @@ func (o *overlay) make(up netlink.Link) (netlink.Link, error) {
 		return nil, err
 	}
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = overlayLink, up.Attrs().MTU-vxlanOverhead, overlayMAC(o.node.ip)
+	attrs.Name, attrs.MTU, attrs.HardwareAddr = overlayLink, up.Attrs().MTU-o.overhead(), overlayMAC(o.node.ips[0])
+	if attrs.MTU < leastMTUIPv6 && slices.ContainsFunc(o.node.ips, netip.Addr.Is6) {
+		return nil, fmt.Errorf("IPv6 over VXLAN needs an MTU of %d: raise that of %s", leastMTUIPv6+o.overhead(), up.Attrs().Name)
+	}
 	vx := &netlink.Vxlan{
 		LinkAttrs: attrs, VxlanId: overlayID, VtepDevIndex: up.Attrs().Index,
-		SrcAddr: o.node.ip.AsSlice(), Port: overlayPort,
+		SrcAddr: o.node.ips[0].AsSlice(), Port: overlayPort,
 	}
 	if err := o.node.nl.LinkAdd(vx); err != nil {
 		return nil, err
@@ -101,17 +154,19 @@ func (o *overlay) remove() error {
 }
 
 // setNeighbours tells the overlay where each peer is: its overlay address has a MAC, and the MAC a node.
-func (o *overlay) setNeighbours(vx netlink.Link, peers []Peer) error {
+func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {
 	index := vx.Attrs().Index
-	key := func(n netlink.Neigh) string { return string(n.IP.To4()) + string(n.HardwareAddr) }
+	key := func(n netlink.Neigh) string { return string(n.IP.To16()) + string(n.HardwareAddr) }
 	var errs []error
-	for _, family := range []int{unix.AF_INET, unix.AF_BRIDGE} {
-		missing := make(map[string]netlink.Neigh, len(peers))
-		for _, p := range peers {
+	for _, family := range append(o.node.families(), unix.AF_BRIDGE) {
+		missing := make(map[string]netlink.Neigh, len(subnets))
+		for _, s := range subnets {
 			n := netlink.Neigh{LinkIndex: index, Family: family, State: netlink.NUD_PERMANENT,
-				IP: p.PodCIDR.Addr().AsSlice(), HardwareAddr: overlayMAC(p.NodeIP)}
+				IP: overlayGateway(s).AsSlice(), HardwareAddr: overlayMAC(s.peer.NodeIPs[0])}
 			if family == unix.AF_BRIDGE {
-				n.Flags, n.IP = netlink.NTF_SELF, p.NodeIP.AsSlice()
+				n.Flags, n.IP = netlink.NTF_SELF, s.peer.NodeIPs[0].AsSlice()
+			} else if family != familyOf(s.nodeIP) {
+				continue
 			}
 			missing[key(n)] = n
 		}

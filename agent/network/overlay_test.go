@@ -68,12 +68,12 @@ func TestSettingsOfBothNodesDecide(t *testing.T) {
 		n.cfg.Overlay = own
 		n.setup(t)
 		for setting, want := range peers {
-			peer := network.Peer{Node: "peer", NodeIP: netip.MustParseAddr("192.0.2.9"), PodCIDR: netip.MustParsePrefix("10.42.9.0/24"), Overlay: setting}
+			peer := network.Peer{Node: "peer", NodeIPs: addrs("192.0.2.9"), PodCIDRs: prefixes("10.42.9.0/24"), Overlay: setting}
 			must(t, n.net.SetPeers([]network.Peer{peer}))
 			if got := usesOverlay(t, n); got != want {
 				t.Errorf("%q with %q on one network: overlay is %t", own, setting, got)
 			}
-			peer.NodeIP, want = netip.MustParseAddr("198.51.100.9"), own != never && setting != never
+			peer.NodeIPs, want = addrs("198.51.100.9"), own != never && setting != never
 			if err := n.net.SetPeers([]network.Peer{peer}); (err == nil) != want || usesOverlay(t, n) != want {
 				t.Errorf("%q with %q behind a router: got %v, want overlay %t", own, setting, err, want)
 			}

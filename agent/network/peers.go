@@ -8,73 +8,100 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // Peer is another node of the cluster.
 type Peer struct {
-	Node    string
-	NodeIP  netip.Addr
-	PodCIDR netip.Prefix
+	Node     string
+	NodeIPs  dualstack.Addrs
+	PodCIDRs dualstack.Prefixes
 	// Overlay is the peer's setting, from OverlayAnnotation. It is empty for an older agent, which uses the overlay
 	// only across routers.
 	Overlay Overlay
+}
+
+// remoteSubnet is a peer's pod subnet in one family. Each has its own path, since a network may treat the families differently.
+type remoteSubnet struct {
+	peer   *Peer
+	prefix netip.Prefix
+	nodeIP netip.Addr // the peer's address in this family
+	local  stack
 }
 
 // SetPeers makes the routes to other nodes' pods match peers, and touches only what differs. This node itself is
 // skipped. A peer with an impossible subnet or address causes an error, and does not stop the others.
 func (n *Network) SetPeers(peers []Peer) error {
 	var errs []error
-	var valid []Peer
+	var valid []remoteSubnet
 	taken := map[netip.Prefix]string{}
+	stacks := n.cfg.stacks()
 	for _, p := range peers {
 		if p.Node == n.cfg.Node {
 			continue
 		}
-		if err := n.cfg.validatePeer(p, taken); err != nil {
-			errs = append(errs, fmt.Errorf("network: node %s: %w", p.Node, err))
-			continue
+		for _, local := range stacks {
+			s := remoteSubnet{&p, p.PodCIDRs.For(local.nodeIP), p.NodeIPs.For(local.nodeIP), local}
+			if err := s.validate(stacks[0], taken); err != nil {
+				errs = append(errs, fmt.Errorf("network: node %s: %w", p.Node, err))
+				break
+			}
+			taken[s.prefix], valid = p.Node, append(valid, s)
 		}
-		taken[p.PodCIDR], valid = p.Node, append(valid, p)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return errors.Join(append(errs, n.peering.set(valid))...)
 }
 
-// validatePeer refuses a peer that would attract the traffic of others.
-func (c Config) validatePeer(p Peer, taken map[netip.Prefix]string) error {
-	switch {
-	case !p.PodCIDR.IsValid() || !within(c.ClusterCIDR, p.PodCIDR) || p.PodCIDR != p.PodCIDR.Masked():
-		return fmt.Errorf("its pod subnet %q is not in the cluster's %s", p.PodCIDR, c.ClusterCIDR)
-	case p.PodCIDR.Overlaps(c.PodCIDR):
-		return fmt.Errorf("its pod subnet %s overlaps this node's", p.PodCIDR)
-	case !p.NodeIP.Is4() || p.NodeIP == c.NodeIP || c.ClusterCIDR.Contains(p.NodeIP) || c.ServiceCIDR.Contains(p.NodeIP):
-		return fmt.Errorf("its address %q cannot be another node's", p.NodeIP)
-	case taken[p.PodCIDR] != "":
-		return fmt.Errorf("its pod subnet %s is node %s's", p.PodCIDR, taken[p.PodCIDR])
+// validate refuses a peer that would attract the traffic of others.
+func (s remoteSubnet) validate(primary stack, taken map[netip.Prefix]string) error {
+	switch own := s.local; {
+	case !s.prefix.IsValid() || !within(own.cluster, s.prefix) || s.prefix != s.prefix.Masked():
+		return fmt.Errorf("its pod subnet %q is not in the cluster's %s", s.prefix, own.cluster)
+	case s.prefix.Overlaps(own.subnet):
+		return fmt.Errorf("its pod subnet %s overlaps this node's", s.prefix)
+	case !s.nodeIP.IsValid():
+		return fmt.Errorf("it has no %s address: upgrade its agent", dualstack.Family(own.nodeIP))
+	case s.peer.NodeIPs[0].Is4() != primary.nodeIP.Is4():
+		return fmt.Errorf("its first address is not %s", dualstack.Family(primary.nodeIP))
+	case !dualstack.IsHost(s.nodeIP) || s.nodeIP == own.nodeIP || own.cluster.Contains(s.nodeIP) || own.services.Contains(s.nodeIP):
+		return fmt.Errorf("its address %q cannot be another node's", s.nodeIP)
+	case taken[s.prefix] != "":
+		return fmt.Errorf("its pod subnet %s is node %s's", s.prefix, taken[s.prefix])
 	}
 	return nil
 }
+
+// path is a way to a remote subnet.
+type path int
+
+const (
+	noPath path = iota
+	directPath
+	overlayPath
+)
 
 // peering decides how other nodes' pods are reached.
 type peering struct {
 	cfg     Config
 	node    *node
 	overlay *overlay
-	prober  *prober
+	probers map[int]*prober // by family; the map does not change
 
-	peers []Peer
-	known bool // until the peers are known, the routes of the previous agent stay
+	subnets []remoteSubnet
+	known   bool // until the peers are known, the routes of the previous agent stay
 }
 
-func (pg *peering) set(peers []Peer) error {
-	pg.peers = peers
+func (pg *peering) set(subnets []remoteSubnet) error {
+	pg.subnets = subnets
 	rs, err := listRoutes(pg.node)
 	if !pg.known {
 		// The previous agent's routes hold the results of its probes.
-		for _, p := range peers {
-			if rs.have[routeKey{unix.RT_TABLE_MAIN, p.PodCIDR}].Gw.Equal(p.PodCIDR.Addr().AsSlice()) {
-				pg.prober.assumeFiltered(p)
+		for _, s := range subnets {
+			if rs.have[routeKey{unix.RT_TABLE_MAIN, s.prefix}].Gw.Equal(overlayGateway(s).AsSlice()) {
+				pg.probers[familyOf(s.nodeIP)].assumeFiltered(s)
 			}
 		}
 		pg.known = true
@@ -88,64 +115,75 @@ func (pg *peering) set(peers []Peer) error {
 	return nil
 }
 
-// ensure routes to each peer. Both ends of a pair come to the same choice, because a node without the VXLAN device
-// cannot receive from the overlay.
+// ensure routes to each remote subnet.
 func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	if !pg.known {
 		return false, nil
 	}
 	var errs []error
-	var direct, overlaid, probed []Peer
-	for _, p := range pg.peers {
-		settings := []Overlay{pg.cfg.Overlay, p.Overlay}
-		way, err := pg.node.nl.RouteGet(p.NodeIP.AsSlice())
-		routed := len(way) > 0 && way[0].Gw != nil && !way[0].Gw.IsUnspecified()
-		if !routed && pg.cfg.Overlay == OverlayAuto && p.Overlay == OverlayAuto {
-			probed = append(probed, p)
+	byPath, probed := map[path][]remoteSubnet{}, map[int][]remoteSubnet{}
+	for _, s := range pg.subnets {
+		way, probe, err := pg.choose(s)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("node %s: %w", s.peer.Node, err))
 		}
-		switch {
-		case err != nil:
-			errs = append(errs, fmt.Errorf("node %s: no route to its address %s: %w", p.Node, p.NodeIP, err))
-		case routed && slices.Contains(settings, OverlayNever):
-			errs = append(errs, fmt.Errorf("node %s: its address %s is behind a router: remove --overlay=never from both nodes", p.Node, p.NodeIP))
-		case !routed && (p.Overlay == "" || slices.Contains(settings, OverlayNever)):
-			direct = append(direct, p)
-		case routed, slices.Contains(settings, OverlayAlways), pg.prober.isFiltered(p):
-			overlaid = append(overlaid, p)
-		default:
-			direct = append(direct, p)
+		byPath[way] = append(byPath[way], s)
+		if family := familyOf(s.nodeIP); probe {
+			probed[family] = append(probed[family], s)
 		}
 	}
-	changed, err = pg.setRoutes(rs, direct, overlaid)
-	pg.prober.setPeers(probed) // after the routes: a peer's probe needs the route back
+	changed, err = pg.setRoutes(rs, byPath)
+	for family, prober := range pg.probers {
+		prober.setPeers(probed[family]) // after the routes: a peer's probe needs the route back
+	}
 	return changed, errors.Join(append(errs, err)...)
 }
 
-func (pg *peering) setRoutes(rs routes, direct, overlaid []Peer) (changed bool, err error) {
-	var wanted []netlink.Route
-	for _, p := range direct {
+// choose returns the path to a subnet, and whether probes decide it. Both ends of a pair come to the same choice, because
+// a node without the VXLAN device cannot receive from the overlay.
+func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
+	settings := []Overlay{pg.cfg.Overlay, s.peer.Overlay}
+	routed, err := isBehindRouter(pg.node, s.nodeIP)
+	if err != nil && s.nodeIP != s.peer.NodeIPs[0] {
+		// Sites that only the primary family connects get the other family through the overlay.
+		if routed, _ = isBehindRouter(pg.node, s.peer.NodeIPs[0]); routed {
+			err = nil
+		}
+	}
+	probe = !routed && pg.cfg.Overlay == OverlayAuto && s.peer.Overlay == OverlayAuto
+	switch {
+	case err != nil:
+		return noPath, probe, fmt.Errorf("no route to its address %s: %w", s.nodeIP, err)
+	case routed && slices.Contains(settings, OverlayNever):
+		return noPath, probe, fmt.Errorf("its address %s is behind a router: remove --overlay=never from both nodes", s.nodeIP)
+	case !routed && (s.peer.Overlay == "" || slices.Contains(settings, OverlayNever)):
+		return directPath, probe, nil
+	case routed, slices.Contains(settings, OverlayAlways), pg.probers[familyOf(s.nodeIP)].isFiltered(s):
+		return overlayPath, probe, nil
+	}
+	return directPath, probe, nil
+}
+
+func isBehindRouter(n *node, a netip.Addr) (bool, error) {
+	// FIBMatch ignores a router's redirect, which only one end of a pair may have got.
+	way, err := n.nl.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{FIBMatch: a.Is6()})
+	return len(way) > 0 && (way[0].Gw != nil && !way[0].Gw.IsUnspecified() || len(way[0].MultiPath) > 0), err
+}
+
+func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed bool, err error) {
+	wanted, overlayErr := pg.overlay.routes(byPath[overlayPath])
+	stale := isToPeer
+	if overlayErr != nil && len(wanted) == 0 {
+		stale = func(netlink.Route) bool { return false } // the direct peers get their routes all the same
+	}
+	for _, s := range byPath[directPath] {
 		wanted = append(wanted, netlink.Route{
-			Table: unix.RT_TABLE_MAIN, Dst: ipnet(p.PodCIDR), Gw: p.NodeIP.AsSlice(), Src: pg.cfg.NodeIP.AsSlice(),
+			Table: unix.RT_TABLE_MAIN, Dst: ipnet(s.prefix), Gw: s.nodeIP.AsSlice(), Src: s.local.nodeIP.AsSlice(),
 		})
 	}
-	if len(overlaid) == 0 {
-		changed, err = rs.reconcile(isToPeer, wanted)
-		return changed, errors.Join(err, pg.overlay.remove())
+	changed, err = rs.reconcile(stale, wanted)
+	if len(byPath[overlayPath]) == 0 {
+		overlayErr = pg.overlay.remove()
 	}
-	vx, err := pg.overlay.ensure()
-	if err != nil {
-		// The direct peers get their routes all the same.
-		changed, routeErr := rs.reconcile(func(netlink.Route) bool { return false }, wanted)
-		return changed, errors.Join(err, routeErr)
-	}
-	for _, p := range overlaid {
-		wanted = append(wanted, netlink.Route{
-			Table: unix.RT_TABLE_MAIN, LinkIndex: vx.Attrs().Index, Dst: ipnet(p.PodCIDR), Gw: p.PodCIDR.Addr().AsSlice(),
-			// Answers to the overlay's own address come back through it, which a strict reverse-path check wants.
-			Flags: int(netlink.FLAG_ONLINK), Src: pg.cfg.PodCIDR.Addr().AsSlice(),
-		})
-	}
-	neighbourErr := pg.overlay.setNeighbours(vx, overlaid)
-	changed, err = rs.reconcile(isToPeer, wanted)
-	return changed, errors.Join(neighbourErr, err)
+	return changed, errors.Join(overlayErr, err)
 }

@@ -10,43 +10,48 @@ import (
 )
 
 const (
-	// localMark is the bit of the packet mark that selects localTable, which delivers every address to the node.
-	localMark  = 0x1000
+	// LocalMark is the bit of the packet mark that selects localTable, which delivers every address to the node.
+	LocalMark = 0x1000
+	// loopMark, together with LocalMark, selects localTable for a packet that the node itself sends.
+	loopMark   = 0x2000
+	bothMarks  = LocalMark | loopMark
 	localTable = 7200
 
 	// usualPriority is the priority of the first policy rule, unless another program's rule would come before the last.
-	usualPriority = 97
-	ruleCount     = 3
+	usualPriority = 96
+	ruleCount     = 4
 )
 
 // policyRules returns the rules that deliver marked packets to the node:
 //
+//	96: fwmark 0x3000/0x3000 lookup 7200
 //	97: iif lo goto 99
 //	98: fwmark 0x1000/0x1000 lookup 7200
 //	99: nop
 //
 // The kernel checks a packet's source by a reverse lookup from lo, which carries the mark if src_valid_mark is set.
 // That lookup must skip localTable, or the source would look local and the packet would be dropped.
-func policyRules(first int) []*netlink.Rule {
+func policyRules(family, first int) []*netlink.Rule {
 	rules := make([]*netlink.Rule, ruleCount)
 	for i := range rules {
 		rules[i] = netlink.NewRule()
-		rules[i].Family, rules[i].Priority, rules[i].Protocol = netlink.FAMILY_V4, first+i, routeProtocol
+		rules[i].Family, rules[i].Priority, rules[i].Protocol = family, first+i, routeProtocol
 	}
-	skip, lookup, end := rules[0], rules[1], rules[2]
+	loop, skip, lookup, end := rules[0], rules[1], rules[2], rules[3]
+	loop.Mark, loop.Mask, loop.Table = bothMarks, new(uint32(bothMarks)), localTable
 	skip.IifName, skip.Goto = "lo", end.Priority
-	lookup.Mark, lookup.Mask, lookup.Table = localMark, new(uint32(localMark)), localTable
+	lookup.Mark, lookup.Mask, lookup.Table = LocalMark, new(uint32(LocalMark)), localTable
 	lookup.Protocol = unix.RTPROT_KERNEL // systemd-networkd never removes such a rule
 	end.Type = unix.FR_ACT_NOP
-	return []*netlink.Rule{end, skip, lookup} // the order in which to add them
+	return []*netlink.Rule{end, skip, lookup, loop} // the order in which to add them
 }
 
 func isOurRule(r netlink.Rule) bool {
-	return r.Protocol == routeProtocol || r.Table == localTable && r.Mark == localMark
+	return r.Protocol == routeProtocol || r.Table == localTable && r.Mark == LocalMark
 }
 
-func listRules(n *node) ([]netlink.Rule, error) {
-	rules, err := settled(func() ([]netlink.Rule, error) { return n.nl.RuleList(netlink.FAMILY_V4) })
+func listRules(n *node, family int) ([]netlink.Rule, error) {
+	rules, err := settled(func() ([]netlink.Rule, error) { return n.nl.RuleList(family) })
 	if err != nil {
 		return nil, fmt.Errorf("list policy rules: %w", err)
 	}
@@ -56,7 +61,15 @@ func listRules(n *node) ([]netlink.Rule, error) {
 // ensureRules keeps the policy rules ahead of other programs' rules. A rule added without a priority, as by
 // wg-quick, lands in front of all others and would route marked packets on to the pod.
 func ensureRules(n *node) (changed bool, err error) {
-	have, err := listRules(n)
+	for _, family := range n.families() {
+		written, familyErr := ensureRulesOf(n, family)
+		changed, err = changed || written, errors.Join(err, familyErr)
+	}
+	return changed, err
+}
+
+func ensureRulesOf(n *node, family int) (changed bool, err error) {
+	have, err := listRules(n, family)
 	if err != nil {
 		return false, err
 	}
@@ -66,7 +79,7 @@ func ensureRules(n *node) (changed bool, err error) {
 			first = min(first, r.Priority-ruleCount)
 		}
 	}
-	for _, w := range policyRules(first) {
+	for _, w := range policyRules(family, first) {
 		i := slices.IndexFunc(have, func(r netlink.Rule) bool {
 			return isOurRule(r) && r.Priority == w.Priority && r.Mark == w.Mark && r.Goto == w.Goto
 		})
@@ -83,8 +96,12 @@ func ensureRules(n *node) (changed bool, err error) {
 }
 
 func removeRules(n *node) error {
-	have, err := listRules(n)
-	return errors.Join(err, deleteOurRules(n, have))
+	var errs []error
+	for _, family := range n.families() {
+		have, err := listRules(n, family)
+		errs = append(errs, err, deleteOurRules(n, have))
+	}
+	return errors.Join(errs...)
 }
 
 func deleteOurRules(n *node, rules []netlink.Rule) error {

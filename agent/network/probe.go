@@ -29,7 +29,7 @@ const (
 	probeAnswer probeKind = 4
 )
 
-// prober finds the peers to which the network does not carry pod addresses. A probe fails if the peer's agent
+// prober finds the peers to which the network does not carry pod addresses of one family. A probe fails if the peer's agent
 // answers and the test gets no reply. Silence changes nothing. Its methods may be called concurrently.
 type prober struct {
 	mu    sync.Mutex
@@ -44,28 +44,28 @@ type probeState struct {
 	due      time.Time
 }
 
-func (pr *prober) setPeers(peers []Peer) {
+func (pr *prober) setPeers(peers []remoteSubnet) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
 	next := make(map[netip.Addr]*probeState, len(peers))
 	for _, p := range peers {
-		if next[p.NodeIP] = pr.peers[p.NodeIP]; next[p.NodeIP] == nil {
-			next[p.NodeIP] = &probeState{node: p.Node}
+		if next[p.nodeIP] = pr.peers[p.nodeIP]; next[p.nodeIP] == nil {
+			next[p.nodeIP] = &probeState{node: p.peer.Node}
 		}
 	}
 	pr.peers = next
 }
 
-func (pr *prober) assumeFiltered(p Peer) {
+func (pr *prober) assumeFiltered(p remoteSubnet) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
-	pr.peers[p.NodeIP] = &probeState{node: p.Node, filtered: true}
+	pr.peers[p.nodeIP] = &probeState{node: p.peer.Node, filtered: true}
 }
 
-func (pr *prober) isFiltered(p Peer) bool {
+func (pr *prober) isFiltered(p remoteSubnet) bool {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
-	s := pr.peers[p.NodeIP]
+	s := pr.peers[p.nodeIP]
 	return s != nil && s.filtered
 }
 

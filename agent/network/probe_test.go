@@ -12,15 +12,15 @@ func TestOnlyRepeatedEvidenceChangesTheResult(t *testing.T) {
 	for probes, want := range map[string]bool{
 		"pppppp": false, "rrrrrr": false, "ssssss": false, "ffffpffff": false, "fffff": true, "fffffsss": true, "fffffp": false,
 	} {
-		peer := Peer{Node: "peer", NodeIP: netip.MustParseAddr("192.0.2.2")}
+		peer := remoteSubnet{peer: &Peer{Node: "peer"}, nodeIP: netip.MustParseAddr("192.0.2.2")}
 		var pr prober
-		pr.setPeers([]Peer{peer})
+		pr.setPeers([]remoteSubnet{peer})
 		now, send := time.Now(), func(netip.Addr, probeKind) {}
 		for _, probe := range probes {
 			now = now.Add(probeInterval)
 			pr.sendDue(send, now)
 			for _, kind := range messages[probe] {
-				pr.handle(send, peer.NodeIP, kind, now)
+				pr.handle(send, peer.nodeIP, kind, now)
 			}
 		}
 		if got := pr.isFiltered(peer); got != want {

@@ -5,12 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 const (
@@ -20,6 +24,11 @@ const (
 	// resyncInterval retries failed repairs, and finds changes that send no notification, as iptables-legacy's.
 	resyncInterval = 10 * time.Second
 )
+
+var routingGroups = map[int][]int{
+	unix.AF_INET:  {unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV4_NETCONF},
+	unix.AF_INET6: {unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV6_RULE, unix.RTNLGRP_IPV6_NETCONF},
+}
 
 // Run keeps the node's network working until ctx ends. It restores what other programs remove, opens other firewalls
 // and probes the peers. It fails only at its start, and must have returned before Close or Teardown.
@@ -42,7 +51,7 @@ func (n *Network) Run(ctx context.Context) error {
 		failure = fmt.Sprint(err)
 		sleep(ctx, repairPause)
 		select {
-		case <-n.wakeups:
+		case <-n.wakeups.signal:
 			full = false
 			sleep(ctx, repairDelay)
 		case <-resync.C:
@@ -59,12 +68,18 @@ func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) erro
 		context.AfterFunc(ctx, func() { _ = socket.Close() })
 		tasks.Go(read)
 	}
-	for protocol, groups := range map[int][]int{
-		unix.NETLINK_ROUTE: {unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_RULE,
-			unix.RTNLGRP_IPV4_NETCONF},
-		unix.NETLINK_NETFILTER: {unix.NFNLGRP_NFTABLES},
+	routing := []int{unix.RTNLGRP_LINK}
+	for _, family := range n.node.families() {
+		routing = append(routing, routingGroups[family]...)
+	}
+	for protocol, w := range map[int]struct {
+		groups []int
+		wake   func()
+	}{
+		unix.NETLINK_ROUTE:     {routing, n.wakeups.forRouting},
+		unix.NETLINK_NETFILTER: {[]int{unix.NFNLGRP_NFTABLES}, n.wakeups.forTables},
 	} {
-		socket, err := subscribe(protocol, groups)
+		socket, err := subscribe(protocol, w.groups)
 		if err != nil {
 			return fmt.Errorf("subscribe to netlink notifications: %w", err)
 		}
@@ -75,18 +90,22 @@ func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) erro
 				if _, err := socket.Read(discard[:]); err != nil {
 					sleep(ctx, repairDelay)
 				}
-				n.wake()
+				w.wake()
 			}
 		})
 	}
 	if n.cfg.Overlay != OverlayAuto {
 		return nil
 	}
-	socket, err := openProbeSocket(n.node, n.cfg.PodCIDR.Addr())
-	if err == nil {
-		start(socket.conn, func() { n.peering.prober.run(ctx, socket, n.reroute) })
+	for _, s := range n.cfg.stacks() {
+		socket, err := openProbeSocket(n.node, s.subnet.Addr())
+		if err != nil {
+			return err
+		}
+		changed := func(node string, filtered bool) { n.reroute(s.nodeIP, node, filtered) }
+		start(socket.conn, func() { n.peering.probers[familyOf(s.nodeIP)].run(ctx, socket, changed) })
 	}
-	return err
+	return nil
 }
 
 func subscribe(protocol int, groups []int) (*os.File, error) {
@@ -105,65 +124,87 @@ func subscribe(protocol int, groups []int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "netlink"), nil
 }
 
-// wake makes Run look at the kernel's state soon.
-func (n *Network) wake() {
+// wakeups make Run look at the kernel's state soon. A change of a Service must not cost a pass over all routes.
+type wakeups struct {
+	signal  chan struct{}
+	routing atomic.Bool
+}
+
+func (w *wakeups) forRouting() {
+	w.routing.Store(true)
+	w.forTables()
+}
+
+func (w *wakeups) forTables() {
 	select {
-	case n.wakeups <- struct{}{}:
+	case w.signal <- struct{}{}:
 	default:
 	}
 }
 
 // reroute applies a new result of the probe.
-func (n *Network) reroute(node string, filtered bool) {
+func (n *Network) reroute(family netip.Addr, node string, filtered bool) {
 	if filtered {
-		n.log.Info("the network drops pod addresses; using the overlay", "peer", node)
+		n.log.Info("the network drops pod addresses; using the overlay", "peer", node, "family", dualstack.Family(family))
 	} else {
-		n.log.Info("the network carries pod addresses; leaving the overlay", "peer", node)
+		n.log.Info("the network carries pod addresses; leaving the overlay", "peer", node, "family", dualstack.Family(family))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.peering.set(n.peering.peers) != nil {
-		n.wake() // Run tries again, and logs the error once
+	if n.peering.set(n.peering.subnets) != nil {
+		n.wakeups.forRouting() // Run tries again, and logs the error once
 	}
 }
 
-// repair is one pass of Run, in the node's namespace. Unless it is full, it reads other firewalls only after a change.
+// repair is one pass of Run, in the node's namespace. Unless it is full, it reads routes and firewalls only after a change.
 func (n *Network) repair(full bool) error {
-	changed, foreign, tableErr := n.filter.ensure()
-	restored, err := n.ensureRouting()
-	if changed {
-		restored = append(restored, "nftables table")
+	restored, foreign, err := n.tables.ensure()
+	if n.wakeups.routing.Swap(false) || full {
+		written, routingErr := n.ensureRouting()
+		restored, err = append(restored, written...), errors.Join(err, routingErr)
+		if routingErr != nil {
+			n.wakeups.routing.Store(true)
+		}
 	}
 	if len(restored) > 0 {
 		n.log.Warn("another program changed the node's network; it is restored", "restored", strings.Join(restored, ", "))
 	}
 	if full || foreign {
-		n.firewalls.check()
+		for _, f := range n.firewalls {
+			f.check()
+		}
 	}
-	return errors.Join(tableErr, err)
+	return err
 }
 
 // ensureRouting writes the missing sysctls, rules and routes, and names them. It runs in the node's namespace.
 func (n *Network) ensureRouting() (written []string, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	uplink, err := n.node.uplink()
-	if err != nil {
-		return nil, err
+	var errs []error
+	uplinks := map[netip.Addr]string{}
+	for _, ip := range n.node.ips {
+		if link, err := n.node.uplink(ip); err != nil {
+			errs = append(errs, err)
+		} else {
+			uplinks[ip] = link.Attrs().Name
+		}
+	}
+	if len(uplinks) == 0 { // the loss of one family's address does not stop the repair of the other family
+		return nil, errors.Join(errs...)
 	}
 	rs, err := listRoutes(n.node)
 	if err != nil {
 		return nil, err
 	}
-	var errs []error
 	for _, step := range []struct {
 		name   string
 		ensure func() (changed bool, err error)
 	}{
-		{"forwarding", func() (bool, error) { return ensureForwarding(uplink.Attrs().Name) }},
-		{"local routes", func() (bool, error) { return rs.reconcile(isFixed, fixedRoutes(n.cfg)) }},
+		{"forwarding", func() (bool, error) { return n.forwarding.ensure(uplinks) }},
+		{"local routes", func() (bool, error) { return rs.reconcile(isFixed, fixedRoutes(n.cfg, n.ServiceRanges())) }},
 		{"policy rules", func() (bool, error) { return ensureRules(n.node) }},
-		{"routes to pods", func() (bool, error) { return n.links.restore(rs, n.leases.state.Pods) }},
+		{"routes to pods", func() (bool, error) { return n.links.restore(rs, n.leases) }},
 		{"routes to other nodes", func() (bool, error) { return n.peering.ensure(rs) }},
 	} {
 		changed, err := step.ensure()

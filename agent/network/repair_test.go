@@ -29,8 +29,8 @@ func TestWhatOthersRemoveIsRestored(t *testing.T) {
 	pod, addr := n.pod(t, "one")
 	serveAddress(t, pod, ":8080")
 	must(t, n.net.SetPeers([]network.Peer{
-		{Node: "direct", NodeIP: netip.MustParseAddr("192.0.2.9"), PodCIDR: netip.MustParsePrefix("10.42.9.0/24")},
-		{Node: "overlaid", NodeIP: netip.MustParseAddr("192.0.2.8"), PodCIDR: netip.MustParsePrefix("10.42.8.0/24"), Overlay: network.OverlayAlways},
+		{Node: "direct", NodeIPs: addrs("192.0.2.9"), PodCIDRs: prefixes("10.42.9.0/24")},
+		{Node: "overlaid", NodeIPs: addrs("192.0.2.8"), PodCIDRs: prefixes("10.42.8.0/24"), Overlay: network.OverlayAlways},
 	}))
 	listener := netip.MustParseAddrPort("127.0.0.72:4000")
 	must(t, n.net.SetListeners(listener, listener))
@@ -117,7 +117,7 @@ func TestEarlierReleaseIsTakenOver(t *testing.T) {
 	if diff := cmp.Diff(dump(t, fresh), got); diff != "" {
 		t.Errorf("(-a new node +the node taken over):\n%s", diff)
 	}
-	for _, once := range []string{"fwmark", "lookup 100", "table 100"} {
+	for _, once := range []string{"fwmark 0x1", "lookup 100", "table 100"} {
 		if strings.Count(strings.Join(got, ""), once) != 1 {
 			t.Errorf("want %q once in:\n%s", once, got)
 		}
@@ -149,7 +149,7 @@ func TestMarkedPacketsStayLocalBesideATunnel(t *testing.T) {
 	await(t, "an answer to a transparent socket is delivered", func() bool {
 		return strings.HasPrefix(n.Shell(t, fmt.Sprintf("ip route get %s from 192.0.2.9 iif up0 mark 0x1000 || true", addr)), "local")
 	})
-	await(t, "the former rules are gone", func() bool { return strings.Count(n.Shell(t, "ip rule"), "\n") == 3+2+3 })
+	await(t, "the former rules are gone", func() bool { return strings.Count(n.Shell(t, "ip rule"), "\n") == 3+2+4 })
 }
 
 func TestFirewallThatStartsLater(t *testing.T) {

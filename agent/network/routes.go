@@ -20,33 +20,34 @@ type routeKey struct {
 	dst   netip.Prefix
 }
 
+// keyOf relies on the library, which gives a default route a destination too.
 func keyOf(r netlink.Route) routeKey {
-	k := routeKey{table: r.Table, dst: netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
-	if r.Dst != nil {
-		if a, ok := netip.AddrFromSlice(r.Dst.IP.To4()); ok {
-			bits, _ := r.Dst.Mask.Size()
-			k.dst = netip.PrefixFrom(a, bits)
-		}
-	}
-	return k
+	a, _ := netip.AddrFromSlice(r.Dst.IP)
+	bits, _ := r.Dst.Mask.Size()
+	return routeKey{r.Table, netip.PrefixFrom(a.Unmap(), bits)}
 }
 
-// fixedRoutes returns the routes that depend on the configuration alone.
-func fixedRoutes(cfg Config) []netlink.Route {
+// fixedRoutes returns the routes that depend on neither pods nor peers.
+func fixedRoutes(cfg Config, serviceRanges []netip.Prefix) []netlink.Route {
 	local := func(table int, dst netip.Prefix) netlink.Route {
 		return netlink.Route{LinkIndex: loopbackIndex, Dst: ipnet(dst), Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Table: table}
 	}
-	// Without the source, a program on the node would dial a ClusterIP from that very ClusterIP.
-	services := local(unix.RT_TABLE_LOCAL, cfg.ServiceCIDR)
-	services.Src = cfg.NodeIP.AsSlice()
-	// The metric keeps this route apart from the kernel's route for the overlay's address.
-	probes := local(unix.RT_TABLE_LOCAL, netip.PrefixFrom(cfg.PodCIDR.Addr(), 32))
-	probes.Priority = 1
-	return []netlink.Route{
-		services, probes, local(localTable, netip.PrefixFrom(netip.IPv4Unspecified(), 0)),
-		// A packet to a pod that is gone must not leave by the default route, and a dial to it fails at once.
-		{Dst: ipnet(cfg.PodCIDR), Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_MAIN},
+	var fixed []netlink.Route
+	for _, r := range serviceRanges {
+		// Without the source, a program on the node would dial a ClusterIP from that very ClusterIP.
+		services := local(unix.RT_TABLE_LOCAL, r)
+		services.Src = cfg.NodeIPs.For(r.Addr()).AsSlice()
+		fixed = append(fixed, services)
 	}
+	for _, s := range cfg.stacks() {
+		// The metric keeps this route apart from the kernel's route for the overlay's address.
+		own := local(unix.RT_TABLE_LOCAL, single(s.subnet.Addr()))
+		own.Priority = 1
+		// A packet to a pod that is gone must not leave by the default route, and a dial to it fails at once.
+		unused := netlink.Route{Dst: ipnet(s.subnet), Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_MAIN}
+		fixed = append(fixed, own, local(localTable, everything(s.nodeIP)), unused)
+	}
+	return fixed
 }
 
 func isFixed(r netlink.Route) bool { return r.Type == unix.RTN_LOCAL || r.Type == unix.RTN_UNREACHABLE }
@@ -59,13 +60,24 @@ type routes struct {
 	have map[routeKey]netlink.Route
 }
 
+// dumpRoutes returns the routes of the node's families that equal filter in the given fields.
+func dumpRoutes(n *node, filter *netlink.Route, fields uint64) ([]netlink.Route, error) {
+	var all []netlink.Route
+	for _, family := range n.families() {
+		list, err := settled(func() ([]netlink.Route, error) { return n.nl.RouteListFiltered(family, filter, fields) })
+		if err != nil {
+			return nil, fmt.Errorf("list routes: %w", err)
+		}
+		all = append(all, list...)
+	}
+	return all, nil
+}
+
 func listRoutes(n *node) (routes, error) {
 	ours := &netlink.Route{Protocol: routeProtocol, Table: unix.RT_TABLE_UNSPEC}
-	list, err := settled(func() ([]netlink.Route, error) {
-		return n.nl.RouteListFiltered(netlink.FAMILY_V4, ours, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
-	})
+	list, err := dumpRoutes(n, ours, netlink.RT_FILTER_PROTOCOL|netlink.RT_FILTER_TABLE)
 	if err != nil {
-		return routes{}, fmt.Errorf("list routes: %w", err)
+		return routes{}, err
 	}
 	rs := routes{node: n, have: make(map[routeKey]netlink.Route, len(list))}
 	for _, r := range list {
@@ -111,11 +123,9 @@ func removeRoutes(n *node) error {
 
 // checkTableIsFree fails if another program uses localTable, whose default route would be replaced.
 func checkTableIsFree(n *node) error {
-	list, err := settled(func() ([]netlink.Route, error) {
-		return n.nl.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: localTable}, netlink.RT_FILTER_TABLE)
-	})
+	list, err := dumpRoutes(n, &netlink.Route{Table: localTable}, netlink.RT_FILTER_TABLE)
 	if err != nil {
-		return fmt.Errorf("list routes: %w", err)
+		return err
 	}
 	for _, r := range list {
 		if r.Protocol != routeProtocol {

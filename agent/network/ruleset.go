@@ -1,28 +1,17 @@
 package network
 
 import (
-	"net"
 	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/firewall"
 )
 
-const (
-	tableName  = "holt"
-	setName    = "proxied"
-	setID      = 1 // names the set within the transaction that creates it
-	proxyChain = "proxy"
-
-	offsetPort = 2 // of the destination, in TCP and UDP
-
-	is, isNot = expr.CmpOpEq, expr.CmpOpNeq
-)
+const tableName = "holt"
 
 var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: tableName}
 
@@ -38,142 +27,163 @@ type rule struct {
 	exprs   []expr.Any
 }
 
-func newRule(comment string, parts ...[]expr.Any) rule { return rule{comment, slices.Concat(parts...)} }
-
-func baseChain(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority, rules ...rule) chain {
-	return chain{&nftables.Chain{Name: name, Table: table, Type: kind, Hooknum: hook, Priority: &priority}, rules}
+// layout is all that the table's rules depend on.
+type layout struct {
+	stacks        []stack
+	serviceRanges []netip.Prefix
+	listeners     map[int][2]netip.AddrPort // TCP and UDP by family; absent while there is no proxy
+	// external adds the rules for exposed and reserved addresses. Until the first of these, no packet pays for them.
+	external bool
 }
 
-// ruleset returns the table's chains for a proxy with these listeners. The listeners are zero while there is no proxy.
-func ruleset(cfg Config, tcpListener, udpListener netip.AddrPort) []chain {
+// ruleset collects the table's chains. A chain comes before the chains that jump to it.
+type ruleset []*chain
+
+func (rs *ruleset) chain(name string) *chain {
+	*rs = append(*rs, &chain{header: &nftables.Chain{Name: name, Table: table}})
+	return (*rs)[len(*rs)-1]
+}
+
+func (rs *ruleset) base(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority) *chain {
+	c := rs.chain(name)
+	c.header.Type, c.header.Hooknum, c.header.Priority = kind, hook, &priority
+	return c
+}
+
+func (c *chain) add(comment string, parts ...[]expr.Any) {
+	c.rules = append(c.rules, rule{comment, slices.Concat(parts...)})
+}
+
+func (c *chain) jump() []expr.Any { return verdict(expr.VerdictJump, c.header.Name) }
+
+func (c *chain) goTo() []expr.Any { return verdict(expr.VerdictGoto, c.header.Name) }
+
+func (l *layout) chains() ruleset {
+	var rs ruleset
+	l.addRaw(&rs)
+	l.addInterception(&rs)
+	l.addRefusal(&rs)
+	nat := rs.base("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource)
+	for _, s := range l.stacks {
+		nat.add(s.subnet.String()+" to the outside", firewall.MatchFamily(s.nodeIP), firewall.MatchSource(is, s.subnet),
+			firewall.MatchSource(isNot, single(s.subnet.Addr())), // the source of probes
+			firewall.MatchDestination(isNot, s.cluster), []expr.Any{&expr.Masq{}})
+	}
+	return rs
+}
+
+func matchTo(r netip.Prefix) []expr.Any {
+	return slices.Concat(firewall.MatchFamily(r.Addr()), firewall.MatchDestination(is, r))
+}
+
+// addRaw adds the rules that come before connection tracking.
+func (l *layout) addRaw(rs *ruleset) {
+	const routerAdvertisement, redirect = 134, 137
+	drop := verdict(expr.VerdictDrop, "")
+	ipv6 := rs.chain("from_pod6")
+	if slices.ContainsFunc(l.stacks, func(s stack) bool { return s.nodeIP.Is6() }) {
+		ipv6.add("a pod is no router", matchICMPv6(routerAdvertisement), drop)
+		ipv6.add("a pod redirects nothing", matchICMPv6(redirect), drop)
+		ipv6.add("link-local sources serve neighbour discovery", firewall.MatchFamily(netip.IPv6Unspecified()),
+			firewall.MatchSource(is, netip.MustParsePrefix("fe80::/10")), matchProtocol(isNot, unix.IPPROTO_ICMPV6), drop)
+	} else {
+		ipv6.add("the cluster has no IPv6", drop)
+	}
+	in := rs.base("raw_prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw)
+	out := rs.base("raw_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw)
+	fromPod := firewall.MatchInterface(expr.MetaKeyIIFNAME, linkPrefix+"*")
+	in.add("IPv6 of pods", firewall.MatchFamily(netip.IPv6Unspecified()), fromPod, ipv6.jump())
+	in.add("forged sources", fromPod, dropWithoutReversePath())
+	// A service range is local, so Docker's NAT would send its port 443 to a container that publishes 443. SCTP Services need NAT.
+	notrack := append(matchProtocol(isNot, unix.IPPROTO_SCTP), &expr.Notrack{})
+	for _, r := range l.serviceRanges {
+		in.add("no NAT to "+r.String(), matchTo(r), notrack)
+		out.add("no NAT to "+r.String(), matchTo(r), notrack)
+		out.add("no NAT from "+r.String(), firewall.MatchFamily(r.Addr()), firewall.MatchSource(is, r), notrack)
+	}
+}
+
+// addInterception adds the rules that give packets to the proxy.
+func (l *layout) addInterception(rs *ruleset) {
+	var rules []rule
+	for _, s := range l.stacks {
+		rules = append(rules, l.interceptFamily(rs, s.nodeIP)...)
+	}
+	// After NAT, or an answer to a masqueraded pod could be taken for traffic to a host port.
+	rs.base("prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+10).rules = rules
+}
+
+// interceptFamily adds the chains of one family, and returns its rules for the prerouting chain.
+func (l *layout) interceptFamily(rs *ruleset, like netip.Addr) []rule {
 	var (
-		ipv4         = firewall.MatchIPv4()
-		tcp, udp     = matchProtocol(is, unix.IPPROTO_TCP), matchProtocol(is, unix.IPPROTO_UDP)
-		toService    = slices.Concat(ipv4, firewall.MatchDestination(is, cfg.ServiceCIDR))
-		notToService = slices.Concat(ipv4, firewall.MatchDestination(isNot, cfg.ServiceCIDR))
-		notrack      = []expr.Any{&expr.Notrack{}}
-		leave        = []expr.Any{&expr.Verdict{Kind: expr.VerdictReturn}}
-		toProxy      = []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: proxyChain}}
+		family, tcp = firewall.MatchFamily(like), matchProtocol(is, unix.IPPROTO_TCP)
+		proxied     = slices.Concat(family, matchSet(is, proxiedSet, like))
+		leave       = verdict(expr.VerdictReturn, "")
+		restrict    = slices.Concat(family, matchSet(is, restrictedSet, like), matchSet(isNot, allowedSet, like), verdict(expr.VerdictDrop, ""))
 	)
-	proxy := chain{&nftables.Chain{Name: proxyChain, Table: table}, []rule{
-		newRule("a hostIP that the node does not have", notToService, matchNotLocal(), leave),
-		newRule("the node's own sockets come first", notToService, matchNoNodePort(), matchTransparent(0), leave),
-	}}
-	if tcpListener.IsValid() {
-		proxy.rules = append(proxy.rules,
-			newRule("TCP to "+tcpListener.String(), tcp, tproxy(tcpListener), deliverLocally()),
-			newRule("UDP to "+udpListener.String(), udp, tproxy(udpListener), deliverLocally()))
+	proxy := rs.chain(nameFor("proxy", like))
+	if at, ok := l.listeners[familyOf(like)]; ok {
+		proxy.add("TCP to "+at[0].String(), tcp, tproxy(at[0]), deliverLocally())
+		proxy.add("UDP to "+at[1].String(), matchProtocol(is, unix.IPPROTO_UDP), tproxy(at[1]), deliverLocally())
 	}
-	const filter = nftables.ChainTypeFilter
-	return []chain{
-		proxy,
-		// The service range is local, so Docker's NAT would send its port 443 to a container that publishes 443.
-		baseChain("raw_prerouting", filter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
-			newRule("forged sources", ipv4, firewall.MatchInterface(expr.MetaKeyIIFNAME, linkPrefix+"*"), dropWithoutReversePath()),
-			newRule("no NAT to Services", toService, notrack)),
-		baseChain("raw_output", filter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw,
-			newRule("no NAT to Services", toService, notrack),
-			newRule("no NAT from Services", ipv4, firewall.MatchSource(is, cfg.ServiceCIDR), notrack)),
-		// After NAT, or an answer to a masqueraded pod could be taken for traffic to a host port.
-		baseChain("prerouting", filter, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+10,
-			// A SYN may find a socket in TIME_WAIT, and must still go to the listener.
-			newRule("the proxy's connections", ipv4, tcp, matchNotSYN(), matchTransparent(1), deliverLocally()),
-			newRule("Services and host ports", ipv4, matchProxied(false), toProxy),
-			newRule("host ports on all addresses", notToService, matchProxied(true), toProxy),
-			newRule("the proxy's UDP flows and ICMP errors", notToService, matchProtocol(isNot, unix.IPPROTO_TCP), matchTransparent(1), deliverLocally())),
-		baseChain("input", filter, nftables.ChainHookInput, *nftables.ChainPriorityFilter-10,
-			newRule("no such TCP Service", matchUnmarked(), toService, tcp, []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}),
-			newRule("no such Service", matchUnmarked(), toService, matchProtocol(isNot, unix.IPPROTO_ICMP),
-				[]expr.Any{&expr.Reject{Type: unix.NFT_REJECT_ICMPX_UNREACH, Code: unix.NFT_REJECT_ICMPX_PORT_UNREACH}})),
-		baseChain("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource,
-			newRule(cfg.PodCIDR.String()+" to the outside", ipv4, firewall.MatchSource(is, cfg.PodCIDR),
-				firewall.MatchSource(isNot, netip.PrefixFrom(cfg.PodCIDR.Addr(), 32)), // the source of probes
-				firewall.MatchDestination(isNot, cfg.ClusterCIDR), []expr.Any{&expr.Masq{}})),
+	service := rs.chain(nameFor("to_service", like))
+	service.add("Services with backends", proxied, proxy.goTo())
+	node := rs.chain(nameFor("to_node", like))
+	node.add("a hostIP that the node does not have", matchNotLocal(), leave)
+	node.add("the node's own sockets come first", matchNoNodePort(), matchTransparent(0), leave)
+	node.add("source ranges", restrict)
+	node.add("ports of the node", proxy.goTo())
+
+	var pre chain
+	// A SYN may find a socket in TIME_WAIT, and must still go to the listener.
+	pre.add("the proxy's connections", family, tcp, matchNotSYN(), matchTransparent(1), deliverLocally())
+	for _, r := range l.serviceRanges {
+		if r.Addr().Is4() == like.Is4() {
+			pre.add("Services in "+r.String(), matchTo(r), service.goTo())
+		}
 	}
-}
-
-func word(v uint32) []byte { return binaryutil.NativeEndian.PutUint32(v) }
-
-func compare(op expr.CmpOp, value ...byte) expr.Any {
-	return &expr.Cmp{Op: op, Register: 1, Data: value}
-}
-
-func bitwise(mask, xor []byte) expr.Any {
-	return &expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(mask)), Mask: mask, Xor: xor}
-}
-
-func matchProtocol(op expr.CmpOp, protocol byte) []expr.Any {
-	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, compare(op, protocol)}
-}
-
-// matchNotSYN matches every TCP segment but the first of a connection.
-func matchNotSYN() []expr.Any {
-	const offsetFlags, syn, ack = 13, 0x02, 0x10
-	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetFlags, Len: 1},
-		bitwise([]byte{syn | ack}, []byte{0}), compare(isNot, syn),
+	if l.external {
+		external := rs.chain(nameFor("to_external", like))
+		external.add("source ranges", restrict)
+		external.add("only the listener's packets keep the mark", setMark(LocalMark, 0), service.goTo())
+		pre.add("load balancers and external IPs", family, matchSet(is, exposedSet, like), matchNotLocal(), external.goTo())
 	}
+	pre.add("node ports and host ports", proxied, node.jump())
+	pre.add("ports on all addresses", family, matchWildcard(like), node.jump())
+	pre.add("the proxy's UDP flows and ICMP errors", family, matchProtocol(isNot, unix.IPPROTO_TCP), matchTransparent(1), deliverLocally())
+	return pre.rules
 }
 
-// matchTransparent matches a packet that has a socket, if the socket's IP_TRANSPARENT has this value.
-func matchTransparent(value byte) []expr.Any {
-	return []expr.Any{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, compare(is, value)}
-}
-
-// matchNoNodePort matches destination ports outside the range of NodePorts. Any user may bind a port in that range, and
-// must not get a Service's traffic by that.
-func matchNoNodePort() []expr.Any {
-	const first, last = 30000, 32767
-	return []expr.Any{
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetPort, Len: 2},
-		&expr.Range{Op: isNot, Register: 1, FromData: binaryutil.BigEndian.PutUint16(first), ToData: binaryutil.BigEndian.PutUint16(last)},
+// addRefusal adds the rules for packets to Services that the proxy did not get, and for the node's own packets to exposed
+// destinations.
+func (l *layout) addRefusal(rs *ruleset) {
+	refuse := rs.chain("refuse")
+	refuse.add("TCP", matchProtocol(is, unix.IPPROTO_TCP), []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}})
+	refuse.add("all else but ICMP", matchProtocol(isNot, unix.IPPROTO_ICMP), matchProtocol(isNot, unix.IPPROTO_ICMPV6),
+		[]expr.Any{&expr.Reject{Type: unix.NFT_REJECT_ICMPX_UNREACH, Code: unix.NFT_REJECT_ICMPX_PORT_UNREACH}})
+	priority := *nftables.ChainPriorityFilter - 10
+	input := rs.base("input", nftables.ChainTypeFilter, nftables.ChainHookInput, priority)
+	for _, r := range l.serviceRanges {
+		input.add("no such Service in "+r.String(), firewall.MatchMark(LocalMark, 0), matchTo(r), refuse.goTo())
 	}
-}
-
-func matchNotLocal() []expr.Any {
-	return []expr.Any{&expr.Fib{Register: 1, FlagDADDR: true, ResultADDRTYPE: true}, compare(isNot, word(unix.RTN_LOCAL)...)}
-}
-
-func matchUnmarked() []expr.Any {
-	return []expr.Any{&expr.Meta{Key: expr.MetaKeyMARK, Register: 1}, bitwise(word(localMark), word(0)), compare(is, word(0)...)}
-}
-
-// matchProxied looks the destination address, protocol and port up in the set. With wildcard the address is 0.0.0.0.
-func matchProxied(wildcard bool) []expr.Any {
-	const offsetAddress = 16
-	exprs := []expr.Any{&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offsetAddress, Len: net.IPv4len}}
-	if wildcard {
-		exprs = append(exprs, bitwise(word(0), word(0)))
+	if !l.external {
+		return
 	}
-	return append(exprs,
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: unix.NFT_REG32_01},
-		&expr.Payload{DestRegister: unix.NFT_REG32_02, Base: expr.PayloadBaseTransportHeader, Offset: offsetPort, Len: 2},
-		&expr.Lookup{SourceRegister: 1, SetName: setName, SetID: setID})
-}
-
-// dropWithoutReversePath drops a packet unless the route to its source is the link that it came in by.
-func dropWithoutReversePath() []expr.Any {
-	return []expr.Any{
-		&expr.Fib{Register: 1, FlagSADDR: true, FlagIIF: true, ResultOIF: true}, compare(is, word(0)...),
-		&expr.Verdict{Kind: expr.VerdictDrop},
-	}
-}
-
-// tproxy assigns the packet to a listener. The rule ends here if the listener is gone.
-func tproxy(listener netip.AddrPort) []expr.Any {
-	return []expr.Any{
-		&expr.Immediate{Register: 1, Data: listener.Addr().AsSlice()},
-		&expr.Immediate{Register: 2, Data: binaryutil.BigEndian.PutUint16(listener.Port())},
-		&expr.TProxy{Family: unix.NFPROTO_IPV4, RegAddr: 1, RegPort: 2},
-	}
-}
-
-// deliverLocally sets localMark, keeps the mark's other bits, and accepts the packet.
-func deliverLocally() []expr.Any {
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
-		bitwise(word(^uint32(localMark)), word(localMark)),
-		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1},
-		&expr.Verdict{Kind: expr.VerdictAccept},
+	discard := rs.chain("discard")
+	discard.add("tell the client", refuse.jump())
+	discard.add("ICMP", verdict(expr.VerdictDrop, ""))
+	forward := rs.base("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, priority)
+	output := rs.base("output", nftables.ChainTypeRoute, nftables.ChainHookOutput, priority)
+	for _, s := range l.stacks {
+		family := firewall.MatchFamily(s.nodeIP)
+		exposed, reserved := matchSet(is, exposedSet, s.nodeIP), matchSet(is, reservedSet, s.nodeIP)
+		forward.add("no backend", family, exposed, refuse.goTo())
+		forward.add("no such port", family, reserved, discard.goTo())
+		// The kernel sends no ICMP error from an address that it lacks, so the input chain cannot refuse UDP.
+		output.add("no UDP backend", family, matchProtocol(is, unix.IPPROTO_UDP), exposed, matchSet(isNot, proxiedSet, s.nodeIP),
+			matchNotLocal(), refuse.goTo())
+		output.add("back to prerouting", family, exposed, matchNotLocal(), setMark(bothMarks, bothMarks), verdict(expr.VerdictAccept, ""))
+		output.add("no such port", family, reserved, matchNotLocal(), discard.goTo())
+		input.add("no backend", firewall.MatchMark(bothMarks, loopMark), family, exposed, matchNotLocal(), refuse.goTo())
 	}
 }

@@ -2,7 +2,6 @@ package pods
 
 import (
 	"context"
-	"net/netip"
 	"path/filepath"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // Cluster is where a pod's fate is told.
@@ -42,9 +42,9 @@ type Images interface {
 	Unmount(dir string) error
 }
 
-// Links gives pods their network. All methods may be repeated; Attach then returns the same address.
+// Links gives pods their network. All methods may be repeated; Attach then returns the same addresses.
 type Links interface {
-	Attach(ctx context.Context, uid, netnsPath string) (netip.Addr, error)
+	Attach(ctx context.Context, uid, netnsPath string) (dualstack.Addrs, error)
 	Detach(ctx context.Context, uid string) error
 	// Sweep takes away what others than these have.
 	Sweep(keep []string) error
@@ -86,9 +86,9 @@ type Parts struct {
 	Synced <-chan struct{}
 }
 
-// Config says where and how. NodeIP, RunDir, DataDir, LogDir, CgroupRoot and ShimBinary are required.
+// Config says where and how. NodeIPs, RunDir, DataDir, LogDir, CgroupRoot and ShimBinary are required.
 type Config struct {
-	NodeIP netip.Addr
+	NodeIPs dualstack.Addrs
 	// RunDir may be emptied by a restart of the machine; DataDir and LogDir may not.
 	RunDir, DataDir, LogDir string
 	// CgroupRoot is the group below which each pod has its own: absolute, clean, not the root.

@@ -20,7 +20,7 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	const creation, config = "CreateContainerError", "CreateContainerConfigError"
 	services := slices.Concat(s.m.parts.Sources.Services(pod.Namespace), kubernetesService(s.m.parts.Sources, pod))
 	env, err := oci.Env(ctx, pod, c, oci.Surroundings{
-		HostIP: s.state.rec.Facts.HostIP, PodIP: s.state.rec.Facts.PodIP, Allocatable: s.m.cfg.Allocatable, Services: services,
+		HostIPs: s.state.rec.Facts.HostIPs(), PodIPs: s.state.rec.Facts.PodIPs(), Allocatable: s.m.cfg.Allocatable, Services: services,
 		Volumes: s.volumes.places,
 	}, s.m.parts.Sources)
 	if err != nil {

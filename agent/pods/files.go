@@ -34,7 +34,7 @@ func (p *podFiles) volumes() string { return filepath.Join(p.dir, "volumes", "v"
 func (p *podFiles) shm() string { return filepath.Join(p.dir, "volumes", "shm") }
 
 // writeEtc writes hosts, hostname and resolv.conf.
-func (p *podFiles) writeEtc(pod *corev1.Pod, ip string) error {
+func (p *podFiles) writeEtc(pod *corev1.Pod, ips []string) error {
 	if err := os.MkdirAll(filepath.Join(p.dir, "etc"), 0o755); err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (p *podFiles) writeEtc(pod *corev1.Pod, ip string) error {
 			name = own
 		}
 	}
-	hosts, err := p.hosts(pod, ip)
+	hosts, err := p.hosts(pod, ips)
 	if err != nil {
 		return err
 	}

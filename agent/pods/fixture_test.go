@@ -30,6 +30,7 @@ import (
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/ociarchive"
 )
 
@@ -126,7 +127,7 @@ func newNode(t *testing.T, change ...func(*pods.Config)) *node {
 		t.Fatal(err)
 	}
 	n := &node{T: t, store: store, api: newAPI(), links: &links{}, cfg: pods.Config{
-		NodeIP: netip.MustParseAddr("192.0.2.1"), RunDir: filepath.Join(dir, "run"), DataDir: filepath.Join(dir, "data"),
+		NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: filepath.Join(dir, "run"), DataDir: filepath.Join(dir, "data"),
 		LogDir: filepath.Join(dir, "logs"), CgroupRoot: fmt.Sprintf("/holt-pods-test-%d-%d", os.Getpid(), serial.Add(1)),
 		ShimBinary: shimBinary,
 		Resolv:     func(*corev1.Pod) (string, error) { return "nameserver 10.96.0.10\n", nil },
@@ -285,9 +286,9 @@ type links struct {
 	next  byte
 }
 
-func (l *links) Attach(_ context.Context, uid, netns string) (netip.Addr, error) {
+func (l *links) Attach(_ context.Context, uid, netns string) (dualstack.Addrs, error) {
 	if _, err := os.Stat(netns); err != nil {
-		return netip.Addr{}, err
+		return nil, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -298,7 +299,7 @@ func (l *links) Attach(_ context.Context, uid, netns string) (netip.Addr, error)
 		l.next++
 		l.addrs[uid] = netip.AddrFrom4([4]byte{10, 244, 0, l.next})
 	}
-	return l.addrs[uid], nil
+	return dualstack.Addrs{l.addrs[uid]}, nil
 }
 
 func (l *links) Detach(_ context.Context, uid string) error {

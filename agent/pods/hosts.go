@@ -61,7 +61,7 @@ func kernelName(pod *corev1.Pod, clusterDomain string) (string, error) {
 }
 
 // hosts is the pod's /etc/hosts.
-func (p *podFiles) hosts(pod *corev1.Pod, ip string) (string, error) {
+func (p *podFiles) hosts(pod *corev1.Pod, ips []string) (string, error) {
 	var out strings.Builder
 	if pod.Spec.HostNetwork {
 		own, err := os.ReadFile("/etc/hosts")
@@ -76,7 +76,9 @@ func (p *podFiles) hosts(pod *corev1.Pod, ip string) (string, error) {
 		if full := fullName(pod, p.cfg.ClusterDomain); full != "" {
 			names = full + "\t" + names
 		}
-		fmt.Fprintf(&out, "%s\t%s\n", ip, names)
+		for _, ip := range ips {
+			fmt.Fprintf(&out, "%s\t%s\n", ip, names)
+		}
 	}
 	if len(pod.Spec.HostAliases) > 0 {
 		out.WriteString("\n# Entries added by HostAliases.\n")

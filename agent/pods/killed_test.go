@@ -50,7 +50,7 @@ func agentToKill(file string) int {
 	defer cancel()
 	api := newAPI()
 	api.create(k.Pod)
-	m := pods.New(pods.Config{NodeIP: netip.MustParseAddr("192.0.2.1"), RunDir: k.Run, DataDir: k.Data, LogDir: k.Logs,
+	m := pods.New(pods.Config{NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: k.Run, DataDir: k.Data, LogDir: k.Logs,
 		CgroupRoot: k.Group, ShimBinary: k.Shim}, pods.Parts{Cluster: api, Sources: api, Images: store, Users: store, Links: &links{}},
 		slog.New(slog.NewTextHandler(os.Stderr, nil)))
 	api.changed(m.Sync)

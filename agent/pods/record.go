@@ -59,11 +59,13 @@ func (r *podRecord) wasAdmitted() bool { return r.Admitted || r.Sandbox }
 
 const recordName = "record.json"
 
-func newRecord(pod *corev1.Pod, hostIP string) *podRecord {
-	return &podRecord{
+func newRecord(pod *corev1.Pod, hostIPs []string) *podRecord {
+	rec := &podRecord{
 		Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, HostNetwork: pod.Spec.HostNetwork, Stage: syncing,
-		Facts: status.Facts{HostIP: hostIP, StartTime: time.Now().UTC(), Containers: map[string]*status.Container{}},
+		Facts: status.Facts{StartTime: time.Now().UTC(), Containers: map[string]*status.Container{}},
 	}
+	rec.Facts.SetHostIPs(hostIPs)
+	return rec
 }
 
 // readRecord returns nil without an error if there is none.

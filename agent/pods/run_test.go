@@ -207,7 +207,7 @@ func TestAPodOnTheHostsNetwork(t *testing.T) {
 	got := n.waitPod("host", "ended", func(p *corev1.Pod) bool {
 		return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
 	})
-	if got.Status.PodIP != n.cfg.NodeIP.String() || got.Status.HostIP != got.Status.PodIP || len(n.links.addrs) > 0 {
+	if got.Status.PodIP != n.cfg.NodeIPs.String() || got.Status.HostIP != got.Status.PodIP || len(n.links.addrs) > 0 {
 		t.Errorf("status %+v", got.Status)
 	}
 	if text := n.log("host", "main"); !strings.HasSuffix(text, "Seccomp=0\n") {

@@ -37,20 +37,21 @@ func (box *sandbox) up(ctx context.Context, pod *corev1.Pod) error {
 	}
 	f := &box.state.rec.Facts
 	if !box.linked {
-		ip := box.m.cfg.NodeIP
+		ips := box.m.cfg.NodeIPs
 		if !box.state.rec.HostNetwork {
 			var err error
-			if ip, err = box.m.parts.Links.Attach(ctx, string(box.state.uid), box.shim.NamespacePath("net")); err != nil {
+			if ips, err = box.m.parts.Links.Attach(ctx, string(box.state.uid), box.shim.NamespacePath("net")); err != nil {
 				return err
 			}
 		}
-		f.PodIP, box.linked = ip.String(), true
+		f.SetPodIPs(ips.Strings())
+		box.linked = true
 		failpoint.Here(failpoint.Linked)
 	}
 	if box.prepared {
 		return nil
 	}
-	if err := box.files.writeEtc(pod, f.PodIP); err != nil {
+	if err := box.files.writeEtc(pod, f.PodIPs()); err != nil {
 		return err
 	}
 	if err := box.files.makeShm(); err != nil {
@@ -225,7 +226,8 @@ func (box *sandbox) lost(ctx context.Context) error {
 		}
 	}
 	box.shim, box.watching, box.linked, box.prepared = nil, nil, false, false
-	box.state.rec.Sandbox, box.state.rec.Volumes, box.state.rec.Facts.SandboxReady, box.state.rec.Facts.PodIP = false, false, false, ""
+	box.state.rec.Sandbox, box.state.rec.Volumes, box.state.rec.Facts.SandboxReady = false, false, false
+	box.state.rec.Facts.SetPodIPs(nil)
 	pod, gone := box.state.desired()
 	if box.state.rec.Stage == syncing && !gone && box.state.terminationReason(pod, gone) == "" {
 		box.state.event("", corev1.EventTypeNormal, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")

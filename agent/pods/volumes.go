@@ -91,6 +91,6 @@ func sameFields(a, b *corev1.Pod) bool {
 
 // fields is the downward API of the pod.
 func (k *volumeKeeper) fields(pod *corev1.Pod) volume.Fields {
-	at := oci.Surroundings{HostIP: k.state.rec.Facts.HostIP, PodIP: k.state.rec.Facts.PodIP, Allocatable: k.cfg.Allocatable}
+	at := oci.Surroundings{HostIPs: k.state.rec.Facts.HostIPs(), PodIPs: k.state.rec.Facts.PodIPs(), Allocatable: k.cfg.Allocatable}
 	return func(item *corev1.DownwardAPIVolumeFile) (string, error) { return oci.FileField(pod, item, at) }
 }

@@ -228,7 +228,7 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 		pod = &corev1.Pod{}
 		pod.UID = w.state.uid
 	}
-	rec := newRecord(pod, w.m.cfg.NodeIP.String())
+	rec := newRecord(pod, w.m.cfg.NodeIPs.Strings())
 	if gone || pod.DeletionTimestamp != nil || ended(pod) {
 		w.state.silent = true
 		rec.Stage = terminating // nothing runs, so that it is released at once

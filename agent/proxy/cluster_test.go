@@ -49,7 +49,8 @@ func newHost(t *testing.T, ns *nstest.NS, number int, change func(*proxy.Config)
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	err := h.Do(func() (err error) {
 		h.net, err = network.Setup(t.Context(), network.Config{
-			Node: h.name, NodeIP: h.ip, PodCIDR: subnet, ClusterCIDR: cluster, ServiceCIDR: services, StateDir: t.TempDir(),
+			Node: h.name, NodeIPs: []netip.Addr{h.ip}, PodCIDRs: []netip.Prefix{subnet}, ClusterCIDRs: []netip.Prefix{cluster},
+			ServiceCIDRs: []netip.Prefix{services}, StateDir: t.TempDir(),
 		}, log)
 		return err
 	})
@@ -89,7 +90,7 @@ func twoHosts(t *testing.T) (a, b *host, outside *nstest.NS) {
 	a, b = newHost(t, nsA, 1, nil), newHost(t, nsB, 2, nil)
 	var peers []network.Peer
 	for i, h := range []*host{a, b} {
-		peers = append(peers, network.Peer{Node: h.name, NodeIP: h.ip, PodCIDR: netip.MustParsePrefix(fmt.Sprintf("10.42.%d.0/24", i+1))})
+		peers = append(peers, network.Peer{Node: h.name, NodeIPs: []netip.Addr{h.ip}, PodCIDRs: []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.42.%d.0/24", i+1))}})
 	}
 	for _, h := range []*host{a, b} {
 		if err := h.net.SetPeers(peers); err != nil {
@@ -106,7 +107,7 @@ func (h *host) pod(t *testing.T, uid string) *pod {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &pod{NS: ns, addr: addr, host: h}
+	return &pod{NS: ns, addr: addr[0], host: h}
 }
 
 // handle serves connections of a listener with f until the test ends, and joins its goroutines.

@@ -15,11 +15,13 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // UpdateHostPorts serves the host ports of the pods that have an address, which addrs gives by UID.
 // If two pods have the same port, the older pod gets it.
-func (p *Proxy) UpdateHostPorts(pods []*corev1.Pod, addrs map[string]netip.Addr) {
+func (p *Proxy) UpdateHostPorts(pods []*corev1.Pod, addrs map[string]dualstack.Addrs) {
 	wanted := map[destination]rule{}
 	for _, pod := range slices.SortedFunc(slices.Values(pods), func(a, b *corev1.Pod) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.UID, b.UID))
@@ -32,7 +34,7 @@ func (p *Proxy) UpdateHostPorts(pods []*corev1.Pod, addrs map[string]netip.Addr)
 			if _, taken := wanted[port.host]; !taken {
 				wanted[port.host] = rule{
 					service:  fmt.Sprintf("pod %s/%s:%d", pod.Namespace, pod.Name, port.container),
-					backends: []netip.AddrPort{netip.AddrPortFrom(addr, port.container)},
+					backends: []netip.AddrPort{netip.AddrPortFrom(addr[0], port.container)},
 				}
 			}
 		}

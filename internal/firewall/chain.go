@@ -45,20 +45,37 @@ func (r rule) covers(t Traffic) bool {
 		(r.inInterface == "" || r.inInterface == t.Interface || wildcard && strings.HasPrefix(t.Interface, prefix))
 }
 
-// prefixOf makes a prefix of the first bytes of an IPv4 address and their mask.
-func prefixOf(addr, mask []byte) netip.Prefix {
-	var full [net.IPv4len]byte
-	copy(full[:], addr)
+// prefixOf makes a prefix of the first bytes of an address and their mask.
+func prefixOf(family nftables.TableFamily, addr, mask []byte) netip.Prefix {
+	full := make([]byte, addressSize(family))
+	copy(full, addr)
 	ones, size := net.IPMask(mask).Size()
 	if size == 0 { // a mask with gaps covers no range
-		ones = 32
+		ones = 8 * len(full)
 	}
-	return netip.PrefixFrom(netip.AddrFrom4(full), ones)
+	first, _ := netip.AddrFromSlice(full)
+	return netip.PrefixFrom(first, ones)
+}
+
+func addressSize(family nftables.TableFamily) int {
+	if family == nftables.TableFamilyIPv6 {
+		return net.IPv6len
+	}
+	return net.IPv4len
+}
+
+// keyword returns the family's name in nft, which also begins the name of its iptables.
+func keyword(family nftables.TableFamily) string {
+	if family == nftables.TableFamilyIPv6 {
+		return "ip6"
+	}
+	return "ip"
 }
 
 // baseChain is a filter chain on the input or the forward hook.
 type baseChain struct {
 	name       string
+	family     nftables.TableFamily // of the packets for which the rules were read
 	input      bool
 	dropPolicy bool              // in iptables-legacy the policy is the last rule instead
 	table      map[string][]rule // all chains of its table
@@ -68,20 +85,20 @@ type baseChain struct {
 func (c baseChain) String() string {
 	switch {
 	case c.nft == nil:
-		return "iptables-legacy " + c.name
+		return c.iptables() + " " + c.name
 	case c.nft.Table.Family == nftables.TableFamilyINet:
 		return "inet " + c.nft.Table.Name + " " + c.name
 	}
-	return "ip " + c.nft.Table.Name + " " + c.name
+	return keyword(c.family) + " " + c.nft.Table.Name + " " + c.name
 }
 
 // iptables names the variant of iptables that manages the chain. It is empty for a native nftables chain.
 func (c baseChain) iptables() string {
-	switch name := c.String(); {
+	switch {
 	case c.nft == nil:
-		return "iptables-legacy"
-	case name == "ip filter INPUT", name == "ip filter FORWARD":
-		return "iptables"
+		return keyword(c.family) + "tables-legacy"
+	case c.nft.Table.Family == c.family && c.nft.Table.Name == "filter" && (c.name == "INPUT" || c.name == "FORWARD"):
+		return keyword(c.family) + "tables"
 	}
 	return ""
 }

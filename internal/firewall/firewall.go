@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"github.com/google/nftables"
 )
 
-// Traffic describes the IPv4 packets to allow.
+// Traffic describes the packets of one IP family to allow.
 type Traffic struct {
-	// Name identifies the added rules. It has no colon.
+	// Name identifies the added rules. It has no colon, and differs between the families.
 	Name string
 	// Interface names the links whose packets are forwarded, together with the answers. A final * matches a prefix.
 	Interface string
@@ -17,6 +19,8 @@ type Traffic struct {
 	Sources netip.Prefix
 	// Local is a range of the machine itself that the links may reach. It is optional.
 	Local netip.Prefix
+	// Mark is a bit of the packet mark with which Sources reach the machine on any address. It is optional, and needs Local.
+	Mark uint32
 }
 
 // Report is the result of Allow.
@@ -36,11 +40,11 @@ type Block struct {
 // Allow opens the chains whose policy drops the traffic, and reports the chains that it must not or cannot open.
 // Repeated, it changes only what differs. The report is valid beside an error.
 func Allow(t Traffic) (Report, error) {
-	if t.Name == "" || strings.Contains(t.Name, ":") || strings.TrimSuffix(t.Interface, "*") == "" || !t.Sources.Addr().Is4() {
-		return Report{}, fmt.Errorf("firewall: %+v needs a name without a colon, an interface and IPv4 sources", t)
+	if t.Name == "" || strings.Contains(t.Name, ":") || strings.TrimSuffix(t.Interface, "*") == "" || !t.Sources.IsValid() {
+		return Report{}, fmt.Errorf("firewall: %+v needs a name without a colon, an interface and sources", t)
 	}
-	chains, err := nftChains()
-	legacy, legacyErr := legacyChains()
+	chains, err := nftChains(Family(t.Sources.Addr()))
+	legacy, legacyErr := legacyChains(Family(t.Sources.Addr()))
 	errs := []error{err, legacyErr}
 	var report Report
 	for _, c := range append(chains, legacy...) {
@@ -70,11 +74,14 @@ func Allow(t Traffic) (Report, error) {
 
 // Remove deletes the rules that Allow added for the traffic of this name. Finding no rule is not an error.
 func Remove(name string) error {
-	chains, err := nftChains()
-	errs := []error{err}
-	for _, c := range chains {
-		_, err := setRules(c, name, nil)
+	var errs []error
+	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6} {
+		chains, err := nftChains(family)
 		errs = append(errs, err)
+		for _, c := range chains {
+			_, err := setRules(c, name, nil)
+			errs = append(errs, err)
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -82,7 +89,7 @@ func Remove(name string) error {
 // command returns the command that allows the sources, for the program that manages the chain.
 func command(c baseChain, sources netip.Prefix) string {
 	_, zones := c.table["INPUT_ZONES"]
-	_, ufw := c.table["ufw-user-input"]
+	_, ufw := c.table["ufw"+strings.TrimPrefix(keyword(c.family), "ip")+"-user-input"]
 	var allow, answers string
 	switch {
 	case zones || c.nft != nil && c.nft.Table.Name == "firewalld":
@@ -95,8 +102,8 @@ func command(c baseChain, sources netip.Prefix) string {
 		allow = fmt.Sprintf("%s -I %s -s %s -j ACCEPT", c.iptables(), c.name, sources)
 		answers = fmt.Sprintf("%s -I %s -d %s -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT", c.iptables(), c.name, sources)
 	default:
-		allow = fmt.Sprintf("nft insert rule %s ip saddr %s accept", c, sources)
-		answers = fmt.Sprintf("nft insert rule %s ip daddr %s ct state related,established accept", c, sources)
+		allow = fmt.Sprintf("nft insert rule %s %s saddr %s accept", c, keyword(c.family), sources)
+		answers = fmt.Sprintf("nft insert rule %s %s daddr %s ct state related,established accept", c, keyword(c.family), sources)
 	}
 	if c.input {
 		return allow

@@ -10,14 +10,14 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 )
 
-// From linux/netfilter_ipv4/ip_tables.h and linux/netfilter/x_tables.h.
+// From linux/netfilter_ipv4/ip_tables.h, linux/netfilter_ipv6/ip6_tables.h and linux/netfilter/x_tables.h.
 const (
 	getInfo, getEntries = 64, 65 // socket options
-	flagGoto            = 0x02
-	extensionHeader     = 32 // of a match or a target: size, name, revision
+	extensionHeader     = 32     // of a match or a target: size, name, revision
 )
 
 // legacyVerdicts are the negative values of the standard target. Other values are offsets to jump to.
@@ -32,62 +32,80 @@ type legacyInfo struct {
 	Size  uint32
 }
 
-// legacyEntry is struct ipt_entry. Its matches and its target follow it.
+// legacyEntry is struct ipt_entry or ip6t_entry. Its matches and its target follow it.
 type legacyEntry struct {
-	Source, Destination, SourceMask, DestinationMask [4]byte
-	In, Out                                          [unix.IFNAMSIZ]byte
-	_                                                [2][unix.IFNAMSIZ]byte
-	Protocol                                         uint16
-	Flags, Inverted                                  uint8
-	_                                                uint32
-	Target, Next                                     uint16 // offsets from the entry's start
-	_                                                [20]byte
+	rule               rule
+	goTo               bool
+	size, target, next int // offsets from the entry's start
+}
+
+// decodeEntry reads the entry at the start of b. Both families begin with four addresses, four names and the protocol.
+func decodeEntry(family nftables.TableFamily, b []byte) (e legacyEntry, ok bool) {
+	size, flags, target, flagGoto := 112, 82, 88, byte(0x02)
+	if family == nftables.TableFamilyIPv6 {
+		size, flags, target, flagGoto = 168, 131, 140, 0x04
+	}
+	if len(b) < size {
+		return e, false
+	}
+	n, number := addressSize(family), func(at int) int { return int(binary.NativeEndian.Uint16(b[at:])) }
+	in, out, protocol, inverted := 4*n, 4*n+unix.IFNAMSIZ, 4*n+4*unix.IFNAMSIZ, flags+1
+	e = legacyEntry{size: size, target: number(target), next: number(target + 2), goTo: b[flags]&flagGoto != 0, rule: rule{
+		source: prefixOf(family, b[:n], b[2*n:3*n]), destination: prefixOf(family, b[n:2*n], b[3*n:4*n]),
+		inInterface: strings.Replace(unix.ByteSliceToString(b[in:out]), "+", "*", 1),
+		conditional: b[out] != 0 || number(protocol) != 0 || b[inverted] != 0 || b[flags]&^flagGoto != 0,
+	}}
+	return e, e.target >= size && e.target+extensionHeader <= e.next && e.next <= len(b)
 }
 
 // legacyChains reads INPUT and FORWARD of iptables-legacy, if its filter table is in use.
-func legacyChains() ([]baseChain, error) {
+func legacyChains(family nftables.TableFamily) ([]baseChain, error) {
 	// Asking for the table itself would create it.
-	names, err := os.ReadFile("/proc/thread-self/net/ip_tables_names")
+	names, err := os.ReadFile("/proc/thread-self/net/" + keyword(family) + "_tables_names")
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.Contains(strings.Fields(string(names)), "filter") {
 		return nil, nil
 	}
 	var table map[string][]rule
 	if err == nil {
-		table, err = readLegacy()
+		table, err = readLegacy(family)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("firewall: read the filter table of iptables-legacy: %w", err)
+		return nil, fmt.Errorf("firewall: read the filter table of %stables-legacy: %w", keyword(family), err)
 	}
-	return []baseChain{{name: "INPUT", input: true, table: table}, {name: "FORWARD", table: table}}, nil
+	return []baseChain{{name: "INPUT", family: family, input: true, table: table}, {name: "FORWARD", family: family, table: table}}, nil
 }
 
-func readLegacy() (map[string][]rule, error) {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
+func readLegacy(family nftables.TableFamily) (map[string][]rule, error) {
+	domain, level := unix.AF_INET, unix.SOL_IP
+	if family == nftables.TableFamilyIPv6 {
+		domain, level = unix.AF_INET6, unix.SOL_IPV6
+	}
+	fd, err := unix.Socket(domain, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(fd)
 	var info legacyInfo
 	copy(info.Name[:], "filter")
-	if err := getsockopt(fd, getInfo, unsafe.Pointer(&info), uint32(unsafe.Sizeof(info))); err != nil {
+	if err := getsockopt(fd, level, getInfo, unsafe.Pointer(&info), uint32(unsafe.Sizeof(info))); err != nil {
 		return nil, err
 	}
 	// struct ipt_get_entries has the name, the size, and the entries aligned to 64 bits.
 	const header = 40
 	buf := make([]byte, header+info.Size)
 	binary.NativeEndian.PutUint32(buf[copy(buf, info.Name[:]):], info.Size)
-	if err := getsockopt(fd, getEntries, unsafe.Pointer(&buf[0]), uint32(len(buf))); err != nil {
+	if err := getsockopt(fd, level, getEntries, unsafe.Pointer(&buf[0]), uint32(len(buf))); err != nil {
 		return nil, err
 	}
-	return parseLegacy(buf[header:], map[int]string{
+	return parseLegacy(family, buf[header:], map[int]string{
 		int(info.Hooks[unix.NF_INET_LOCAL_IN]):  "INPUT",
 		int(info.Hooks[unix.NF_INET_FORWARD]):   "FORWARD",
 		int(info.Hooks[unix.NF_INET_LOCAL_OUT]): "OUTPUT",
 	})
 }
 
-func getsockopt(fd, option int, value unsafe.Pointer, size uint32) error {
-	_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_IP, uintptr(option), uintptr(value), uintptr(unsafe.Pointer(&size)), 0)
+func getsockopt(fd, level, option int, value unsafe.Pointer, size uint32) error {
+	_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), uintptr(level), uintptr(option), uintptr(value), uintptr(unsafe.Pointer(&size)), 0)
 	if errno != 0 {
 		return errno
 	}
@@ -95,30 +113,30 @@ func getsockopt(fd, option int, value unsafe.Pointer, size uint32) error {
 }
 
 // parseLegacy splits entries into chains. starts has the base chains by offset, and gets the other chains.
-func parseLegacy(entries []byte, starts map[int]string) (map[string][]rule, error) {
+func parseLegacy(family nftables.TableFamily, entries []byte, starts map[int]string) (map[string][]rule, error) {
 	type placedRule struct {
 		rule           rule
 		offset, target int
 	}
 	var rules []placedRule
 	var e legacyEntry
-	for offset := 0; offset < len(entries); offset += int(e.Next) {
+	for offset := 0; offset < len(entries); offset += e.next {
 		rest := entries[offset:]
-		size, err := binary.Decode(rest, binary.NativeEndian, &e)
-		if err != nil || int(e.Target) < size || int(e.Target)+extensionHeader > int(e.Next) || int(e.Next) > len(rest) {
+		var ok bool
+		if e, ok = decodeEntry(family, rest); !ok {
 			return nil, fmt.Errorf("the entry at offset %d is malformed", offset)
 		}
-		p := placedRule{rule: e.conditions(rest[size:e.Target]), offset: offset}
-		switch name, data := extensionName(rest[e.Target:]), rest[e.Target+extensionHeader:e.Next]; {
+		p := placedRule{rule: e.conditions(rest[e.size:e.target]), offset: offset}
+		switch name, data := extensionName(rest[e.target:]), rest[e.target+extensionHeader:e.next]; {
 		case name == "ERROR": // the heading of a user's chain
-			starts[offset+int(e.Next)] = unix.ByteSliceToString(data)
+			starts[offset+e.next] = unix.ByteSliceToString(data)
 		case name == "REJECT":
 			p.rule.verdict = drop
 		case name == "" && len(data) >= 4:
 			switch code := int32(binary.NativeEndian.Uint32(data)); {
 			case code < 0:
 				p.rule.verdict = legacyVerdicts[code]
-			case e.Flags&flagGoto != 0:
+			case e.goTo:
 				p.rule.verdict, p.target = goTo, int(code)
 			default:
 				p.rule.verdict, p.target = jump, int(code)
@@ -140,11 +158,9 @@ func parseLegacy(entries []byte, starts map[int]string) (map[string][]rule, erro
 func (e *legacyEntry) conditions(matches []byte) rule {
 	onlyComment := len(matches) >= extensionHeader && extensionName(matches) == "comment" &&
 		int(binary.NativeEndian.Uint16(matches)) == len(matches)
-	return rule{
-		source: prefixOf(e.Source[:], e.SourceMask[:]), destination: prefixOf(e.Destination[:], e.DestinationMask[:]),
-		inInterface: strings.Replace(unix.ByteSliceToString(e.In[:]), "+", "*", 1),
-		conditional: e.Out[0] != 0 || e.Protocol != 0 || e.Inverted != 0 || e.Flags&^flagGoto != 0 || len(matches) > 0 && !onlyComment,
-	}
+	r := e.rule
+	r.conditional = r.conditional || len(matches) > 0 && !onlyComment
+	return r
 }
 
 func extensionName(b []byte) string { return unix.ByteSliceToString(b[2 : extensionHeader-1]) }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"net"
 	"strings"
 
 	"github.com/google/nftables"
@@ -14,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nftChains reads the base chains of nftables that filter IPv4 input or forwarding.
-func nftChains() ([]baseChain, error) {
+// nftChains reads the base chains of nftables that filter the input or forwarding of one family.
+func nftChains(family nftables.TableFamily) ([]baseChain, error) {
 	all, err := new(nftables.Conn).ListChains()
 	if err != nil {
 		return nil, fmt.Errorf("firewall: list nftables chains: %w", err)
@@ -23,18 +22,18 @@ func nftChains() ([]baseChain, error) {
 	var chains []baseChain
 	tables := map[nftables.Table]map[string][]rule{}
 	for _, c := range all {
-		if c.Table.Family != nftables.TableFamilyIPv4 && c.Table.Family != nftables.TableFamilyINet ||
+		if c.Table.Family != family && c.Table.Family != nftables.TableFamilyINet ||
 			c.Type != nftables.ChainTypeFilter || c.Hooknum == nil ||
 			*c.Hooknum != *nftables.ChainHookInput && *c.Hooknum != *nftables.ChainHookForward {
 			continue
 		}
 		if tables[*c.Table] == nil {
-			if tables[*c.Table], err = readTable(c.Table); err != nil {
+			if tables[*c.Table], err = readTable(c.Table, family); err != nil {
 				return chains, fmt.Errorf("firewall: read the nftables table %s: %w", c.Table.Name, err)
 			}
 		}
 		chains = append(chains, baseChain{
-			name: c.Name, input: *c.Hooknum == *nftables.ChainHookInput, table: tables[*c.Table], nft: c,
+			name: c.Name, family: family, input: *c.Hooknum == *nftables.ChainHookInput, table: tables[*c.Table], nft: c,
 			dropPolicy: c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop,
 		})
 	}
@@ -48,7 +47,7 @@ func nftChains() ([]baseChain, error) {
 
 // readTable returns the rules of a table by chain. The library's reader is no use for foreign rules: it omits
 // expressions that it does not know, and fails on others.
-func readTable(t *nftables.Table) (map[string][]rule, error) {
+func readTable(t *nftables.Table, family nftables.TableFamily) (map[string][]rule, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
 		return nil, err
@@ -69,7 +68,7 @@ func readTable(t *nftables.Table) (map[string][]rule, error) {
 	table := map[string][]rule{}
 	for _, m := range messages {
 		a := attributesOf(m.Data[min(len(header), len(m.Data)):])
-		p := ruleParser{rule: rule{handle: a.number(unix.NFTA_RULE_HANDLE)}}
+		p := ruleParser{family: family, rule: rule{handle: a.number(unix.NFTA_RULE_HANDLE)}}
 		p.rule.comment, _ = userdata.GetString(a.bytes(unix.NFTA_RULE_USERDATA), userdata.TypeComment)
 		for _, element := range a.nested(unix.NFTA_RULE_EXPRESSIONS) {
 			e := attributesOf(element.Data)
@@ -92,8 +91,14 @@ const (
 	destinationField
 )
 
+var addressFields = map[nftables.TableFamily]map[uint64]field{
+	nftables.TableFamilyIPv4: {offsetSource: sourceField, offsetDestination: destinationField},
+	nftables.TableFamilyIPv6: {offsetSource6: sourceField, offsetDestination6: destinationField},
+}
+
 // ruleParser makes a rule of a sequence of expressions.
 type ruleParser struct {
+	family nftables.TableFamily
 	rule   rule
 	loaded field
 	mask   []byte
@@ -110,8 +115,8 @@ func (p *ruleParser) expression(name string, a attributes) {
 		p.loaded = map[uint64]field{unix.NFT_META_NFPROTO: familyField, unix.NFT_META_IIFNAME: interfaceField}[a.number(unix.NFTA_META_KEY)]
 	case "payload":
 		p.loaded = otherField
-		if size := a.number(unix.NFTA_PAYLOAD_LEN); a.number(unix.NFTA_PAYLOAD_BASE) == unix.NFT_PAYLOAD_NETWORK_HEADER && size <= net.IPv4len {
-			p.loaded = map[uint64]field{offsetSource: sourceField, offsetDestination: destinationField}[a.number(unix.NFTA_PAYLOAD_OFFSET)]
+		if size := a.number(unix.NFTA_PAYLOAD_LEN); a.number(unix.NFTA_PAYLOAD_BASE) == unix.NFT_PAYLOAD_NETWORK_HEADER && size <= uint64(addressSize(p.family)) {
+			p.loaded = addressFields[p.family][a.number(unix.NFTA_PAYLOAD_OFFSET)]
 			p.mask = bytes.Repeat([]byte{0xff}, int(size))
 		}
 	case "bitwise":
@@ -144,13 +149,13 @@ func (p *ruleParser) expression(name string, a attributes) {
 func (p *ruleParser) compare(value []byte) {
 	switch p.loaded {
 	case familyField:
-		p.rule.conditional = p.rule.conditional || !bytes.Equal(value, []byte{unix.NFPROTO_IPV4})
+		p.rule.conditional = p.rule.conditional || !bytes.Equal(value, []byte{byte(p.family)})
 	case interfaceField:
 		p.rule.inInterface, _, _ = strings.Cut(string(value)+"*", "\x00") // a name without its end is a prefix
 	case sourceField:
-		p.rule.source = prefixOf(value, p.mask)
+		p.rule.source = prefixOf(p.family, value, p.mask)
 	case destinationField:
-		p.rule.destination = prefixOf(value, p.mask)
+		p.rule.destination = prefixOf(p.family, value, p.mask)
 	default:
 		p.rule.conditional = true
 	}

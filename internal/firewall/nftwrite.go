@@ -20,20 +20,35 @@ type acceptRule struct {
 func acceptRules(c baseChain, t Traffic) []acceptRule {
 	var family []expr.Any
 	if c.nft.Table.Family == nftables.TableFamilyINet {
-		family = MatchIPv4()
+		family = MatchFamily(t.Sources.Addr())
 	}
 	allow := func(comment string, link, more []expr.Any) acceptRule {
 		return acceptRule{commentPrefix(t.Name) + comment, slices.Concat(link, family, more)}
 	}
 	in, out := MatchInterface(expr.MetaKeyIIFNAME, t.Interface), MatchInterface(expr.MetaKeyOIFNAME, t.Interface)
 	if c.input {
-		return []acceptRule{allow(fmt.Sprintf("from %s to %s", t.Interface, t.Local), in, MatchDestination(expr.CmpOpEq, t.Local))}
+		rules := []acceptRule{allow(fmt.Sprintf("from %s to %s", t.Interface, t.Local), in, MatchDestination(expr.CmpOpEq, t.Local))}
+		if t.Mark != 0 {
+			rules = append(rules, allow(fmt.Sprintf("from %s with mark %#x", t.Sources, t.Mark), nil,
+				append(MatchSource(expr.CmpOpEq, t.Sources), matchMarkIn(c, t.Mark)...)))
+		}
+		return rules
 	}
 	return []acceptRule{
 		allow("from "+t.Interface, in, nil),
 		allow(fmt.Sprintf("from %s to %s", t.Sources, t.Interface), out, MatchSource(expr.CmpOpEq, t.Sources)),
 		allow("answers to "+t.Interface, out, matchEstablished(c)),
 	}
+}
+
+// matchMarkIn matches a bit of the mark. Older versions of iptables read only their own match.
+func matchMarkIn(c baseChain, bit uint32) []expr.Any {
+	if c.iptables() == "" {
+		return MatchMark(bit, bit)
+	}
+	word := binaryutil.NativeEndian.PutUint32(bit)
+	info := xt.Unknown(slices.Concat(word, word, make([]byte, 8))) // struct xt_mark_mtinfo1, padded
+	return []expr.Any{&expr.Match{Name: "mark", Rev: 1, Info: &info}}
 }
 
 // matchEstablished matches the packets of known connections. iptables refuses to work on a table that has a native

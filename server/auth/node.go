@@ -23,7 +23,7 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 	case "/pods":
 		return z.ownPod(node, a)
 	case "/services", "/namespaces", "discovery.k8s.io/endpointslices", "node.k8s.io/runtimeclasses",
-		"certificates.k8s.io/clustertrustbundles":
+		"certificates.k8s.io/clustertrustbundles", "networking.k8s.io/servicecidrs":
 		return slices.Contains(reads, a.Verb) && a.Subresource == "", "a node may only read " + a.Resource
 	case "/events", "events.k8s.io/events":
 		return slices.Contains([]string{"create", "update", "patch"}, a.Verb) && a.Subresource == "", "a node may only write events"

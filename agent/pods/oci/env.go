@@ -23,8 +23,7 @@ type Source interface {
 
 // Surroundings is what a container may ask about its place through the downward API.
 type Surroundings struct {
-	HostIP string
-	PodIP  string
+	HostIPs, PodIPs []string // the primary address first
 	// Allocatable is what the node has for pods; it stands for limits that are not set.
 	Allocatable corev1.ResourceList
 	// Services are those of the pod's namespace, and "kubernetes" of the namespace default.

@@ -1,6 +1,7 @@
 package oci
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -38,10 +39,14 @@ func Field(pod *corev1.Pod, path string, at Surroundings) (string, error) {
 		return pod.Spec.NodeName, nil
 	case "spec.serviceAccountName":
 		return pod.Spec.ServiceAccountName, nil
-	case "status.hostIP", "status.hostIPs":
-		return at.HostIP, nil
-	case "status.podIP", "status.podIPs":
-		return at.PodIP, nil
+	case "status.hostIP":
+		return cmp.Or(at.HostIPs...), nil
+	case "status.hostIPs":
+		return strings.Join(at.HostIPs, ","), nil
+	case "status.podIP":
+		return cmp.Or(at.PodIPs...), nil
+	case "status.podIPs":
+		return strings.Join(at.PodIPs, ","), nil
 	}
 	return "", fmt.Errorf("field %q is not known", path)
 }

@@ -131,7 +131,7 @@ func TestEnvironment(t *testing.T) {
 		return &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: ns},
 			Spec: corev1.ServiceSpec{ClusterIP: ip, Ports: []corev1.ServicePort{{Port: 443}}}}
 	}
-	at := oci.Surroundings{HostIP: "192.0.2.1", Allocatable: corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("8Gi")},
+	at := oci.Surroundings{HostIPs: []string{"192.0.2.1"}, Allocatable: corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("8Gi")},
 		Services: []*corev1.Service{service("ns", "my-db", "10.0.0.2"), service("ns", "headless", "None"), service("default", "kubernetes", "10.0.0.1")}}
 	env, err := oci.Env(t.Context(), pod, &c, at, source)
 	if err != nil {

@@ -10,6 +10,9 @@ import (
 type Facts struct {
 	HostIP string `json:"hostIP,omitempty"`
 	PodIP  string `json:"podIP,omitempty"` // empty without a sandbox
+	// The addresses of the other family are set only in a dual-stack cluster.
+	SecondaryHostIP string `json:"secondaryHostIP,omitempty"`
+	SecondaryPodIP  string `json:"secondaryPodIP,omitempty"`
 	// StartTime is when the node first saw the pod.
 	StartTime time.Time `json:"startTime"`
 	// SandboxReady: namespaces and network are there.

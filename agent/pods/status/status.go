@@ -29,11 +29,11 @@ func Of(pod *corev1.Pod, f *Facts) corev1.PodStatus {
 	if f.Final && f.Failure != nil {
 		out.Reason, out.Message = f.Failure.Reason, f.Failure.Message
 	}
-	if f.HostIP != "" {
-		out.HostIPs = []corev1.HostIP{{IP: f.HostIP}}
+	for _, ip := range f.HostIPs() {
+		out.HostIPs = append(out.HostIPs, corev1.HostIP{IP: ip})
 	}
-	if f.PodIP != "" {
-		out.PodIPs = []corev1.PodIP{{IP: f.PodIP}}
+	for _, ip := range f.PodIPs() {
+		out.PodIPs = append(out.PodIPs, corev1.PodIP{IP: ip})
 	}
 	if !f.StartTime.IsZero() {
 		start := Time(f.StartTime)

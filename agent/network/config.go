@@ -1,0 +1,131 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/dualstack"
+)
+
+// OverlayAnnotation is the annotation by which a Node tells its peers its Overlay.
+const OverlayAnnotation = "holt.dev/overlay"
+
+// Overlay says when pod subnets of other nodes are reached over VXLAN.
+type Overlay string
+
+const (
+	// OverlayAuto uses VXLAN across routers, and where a probe finds that pod addresses are dropped. It is the default.
+	OverlayAuto Overlay = "auto"
+	// OverlayAlways uses it for every peer that can receive it.
+	OverlayAlways Overlay = "always"
+	// OverlayNever refuses peers that only VXLAN would reach.
+	OverlayNever Overlay = "never"
+)
+
+// Validate accepts the three settings and the empty one, which means OverlayAuto.
+func (o Overlay) Validate() error {
+	switch o {
+	case "", OverlayAuto, OverlayAlways, OverlayNever:
+		return nil
+	}
+	return fmt.Errorf("--overlay must be auto, always or never, not %q", o)
+}
+
+// Config describes the node. Its four lists have the same one or two families, the primary one first.
+type Config struct {
+	Node         string
+	NodeIPs      dualstack.Addrs    // addresses of this machine; peers route to them
+	PodCIDRs     dualstack.Prefixes // this node's parts of ClusterCIDRs
+	ClusterCIDRs dualstack.Prefixes // all pods of the cluster
+	ServiceCIDRs dualstack.Prefixes
+	StateDir     string // made when it does not exist
+	Overlay      Overlay
+	// AddressesChanged is called when the result of Addresses may have changed. It must not block, and may be nil.
+	AddressesChanged func()
+	// Warn reports a fault that needs an administrator, for an event of the Node. It may be nil.
+	Warn func(reason, message string)
+}
+
+// stack is the part of Config for one IP family.
+type stack struct {
+	nodeIP                    netip.Addr
+	subnet, cluster, services netip.Prefix
+}
+
+func (c Config) stacks() []stack {
+	var stacks []stack
+	for _, ip := range c.NodeIPs {
+		stacks = append(stacks, stack{ip, c.PodCIDRs.For(ip), c.ClusterCIDRs.For(ip), c.ServiceCIDRs.For(ip)})
+	}
+	return stacks
+}
+
+func (c Config) validate() error {
+	if n := len(c.NodeIPs); n == 0 || n > 2 || n != len(c.ClusterCIDRs) || n == 2 && c.NodeIPs[0].Is4() == c.NodeIPs[1].Is4() {
+		return fmt.Errorf("network: the node needs one address in each family of %q, and has %q", c.ClusterCIDRs, c.NodeIPs)
+	}
+	for _, s := range c.stacks() {
+		if err := s.validate(); err != nil {
+			return fmt.Errorf("network: %w", err)
+		}
+	}
+	if c.StateDir == "" {
+		return errors.New("network: no state folder given")
+	}
+	return c.Overlay.Validate()
+}
+
+func (s stack) validate() error {
+	if !s.subnet.IsValid() {
+		return fmt.Errorf("the Node has no %s subnet in spec.podCIDRs: delete the Node, and start the agent again", dualstack.Family(s.nodeIP))
+	}
+	for name, p := range map[string]netip.Prefix{"pod subnet": s.subnet, "cluster subnet": s.cluster, "service range": s.services} {
+		if !p.IsValid() || p != p.Masked() {
+			return fmt.Errorf("the %s must be an %s prefix without host bits, not %q", name, dualstack.Family(s.nodeIP), p)
+		}
+	}
+	switch {
+	case !within(s.cluster, s.subnet):
+		return fmt.Errorf("the pod subnet %s is not in the cluster subnet %s", s.subnet, s.cluster)
+	case s.services.Overlaps(s.cluster):
+		return fmt.Errorf("the service range %s overlaps the cluster subnet %s", s.services, s.cluster)
+	case s.services.Contains(s.nodeIP) || s.cluster.Contains(s.nodeIP):
+		return fmt.Errorf("the node's address %s is in a range of pods or services; choose other ranges", s.nodeIP)
+	}
+	return nil
+}
+
+// familyOf returns the kernel's number for the family of an address.
+func familyOf(a netip.Addr) int {
+	if a.Is6() {
+		return unix.AF_INET6
+	}
+	return unix.AF_INET
+}
+
+// nameFor returns the name of a set, chain or file that exists once for each family.
+func nameFor(name string, like netip.Addr) string {
+	if like.Is6() {
+		return name + "6"
+	}
+	return name
+}
+
+// outermost returns the ranges that no other range contains, masked and sorted.
+func outermost(ranges []netip.Prefix) []netip.Prefix {
+	var out []netip.Prefix
+	for _, p := range slices.SortedFunc(slices.Values(ranges), netip.Prefix.Compare) {
+		if len(out) == 0 || !within(out[len(out)-1], p) {
+			out = append(out, p.Masked())
+		}
+	}
+	return out
+}
+
+func within(outer, inner netip.Prefix) bool {
+	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
+}

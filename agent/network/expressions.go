@@ -1,0 +1,123 @@
+package network
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/firewall"
+)
+
+const (
+	offsetPort = 2 // of the destination, in TCP and UDP
+
+	is, isNot = expr.CmpOpEq, expr.CmpOpNeq
+)
+
+func verdict(kind expr.VerdictKind, chain string) []expr.Any {
+	return []expr.Any{&expr.Verdict{Kind: kind, Chain: chain}}
+}
+
+func word(v uint32) []byte { return binaryutil.NativeEndian.PutUint32(v) }
+
+func compare(op expr.CmpOp, value ...byte) expr.Any {
+	return &expr.Cmp{Op: op, Register: 1, Data: value}
+}
+
+func bitwise(mask, xor []byte) expr.Any {
+	return &expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: uint32(len(mask)), Mask: mask, Xor: xor}
+}
+
+func matchProtocol(op expr.CmpOp, protocol byte) []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, compare(op, protocol)}
+}
+
+// matchNotSYN matches every TCP segment but the first of a connection.
+func matchNotSYN() []expr.Any {
+	const offsetFlags, syn, ack = 13, 0x02, 0x10
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetFlags, Len: 1},
+		bitwise([]byte{syn | ack}, []byte{0}), compare(isNot, syn),
+	}
+}
+
+// matchTransparent matches a packet that has a socket, if the socket's IP_TRANSPARENT has this value.
+func matchTransparent(value byte) []expr.Any {
+	return []expr.Any{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, compare(is, value)}
+}
+
+// matchNoNodePort matches destination ports outside the range of NodePorts. Any user may bind a port in that range, and
+// must not get a Service's traffic by that.
+func matchNoNodePort() []expr.Any {
+	const first, last = 30000, 32767
+	return []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetPort, Len: 2},
+		&expr.Range{Op: isNot, Register: 1, FromData: binaryutil.BigEndian.PutUint16(first), ToData: binaryutil.BigEndian.PutUint16(last)},
+	}
+}
+
+func matchNotLocal() []expr.Any {
+	return []expr.Any{&expr.Fib{Register: 1, FlagDADDR: true, ResultADDRTYPE: true}, compare(isNot, word(unix.RTN_LOCAL)...)}
+}
+
+// matchICMPv6 matches one type of message.
+func matchICMPv6(kind byte) []expr.Any {
+	return append(matchProtocol(is, unix.IPPROTO_ICMPV6),
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 1}, compare(is, kind))
+}
+
+// matchSet looks a packet of like's family up in one of the table's sets.
+func matchSet(op expr.CmpOp, name string, like netip.Addr) []expr.Any {
+	exprs := []expr.Any{firewall.LoadDestination(like, 1)}
+	next := uint32(unix.NFT_REG32_00 + like.BitLen()/32)
+	if name != reservedSet {
+		exprs = append(exprs, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: next},
+			&expr.Payload{DestRegister: next + 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetPort, Len: 2})
+	}
+	if name == allowedSet {
+		// nft 1.0 cannot load a saved rule that has meta l4proto in an interval. So a packet with extension headers is not allowed.
+		offsetProtocol := map[int]uint32{unix.AF_INET: 9, unix.AF_INET6: 6}[familyOf(like)]
+		exprs[1] = &expr.Payload{DestRegister: next, Base: expr.PayloadBaseNetworkHeader, Offset: offsetProtocol, Len: 1}
+		exprs = append(exprs, firewall.LoadSource(like, next+2))
+	}
+	return append(exprs, &expr.Lookup{SourceRegister: 1, SetName: nameFor(name, like), Invert: op == isNot})
+}
+
+// matchWildcard looks a packet up in proxiedSet as if its destination were 0.0.0.0 or ::.
+func matchWildcard(like netip.Addr) []expr.Any {
+	zero := make([]byte, like.BitLen()/8)
+	return slices.Insert(matchSet(is, proxiedSet, like), 1, bitwise(zero, zero))
+}
+
+// dropWithoutReversePath drops a packet unless the route to its source is the link that it came in by.
+func dropWithoutReversePath() []expr.Any {
+	return []expr.Any{
+		&expr.Fib{Register: 1, FlagSADDR: true, FlagIIF: true, ResultOIF: true}, compare(is, word(0)...),
+		&expr.Verdict{Kind: expr.VerdictDrop},
+	}
+}
+
+// tproxy assigns the packet to a listener. The rule ends here if the listener is gone.
+func tproxy(listener netip.AddrPort) []expr.Any {
+	return []expr.Any{
+		&expr.Immediate{Register: 1, Data: listener.Addr().AsSlice()},
+		&expr.Immediate{Register: 2, Data: binaryutil.BigEndian.PutUint16(listener.Port())},
+		&expr.TProxy{Family: byte(firewall.Family(listener.Addr())), RegAddr: 1, RegPort: 2},
+	}
+}
+
+// setMark gives the bits of mask this value, and keeps the mark's other bits.
+func setMark(mask, value uint32) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
+		bitwise(word(^mask), word(value)),
+		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1},
+	}
+}
+
+func deliverLocally() []expr.Any {
+	return append(setMark(LocalMark, LocalMark), verdict(expr.VerdictAccept, "")...)
+}

@@ -1,0 +1,131 @@
+package network
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+)
+
+// The table has these sets for each family. A destination is an address, a protocol and a port.
+const (
+	proxiedSet    = "proxied"    // destinations that go to the listeners
+	exposedSet    = "exposed"    // destinations whose address need not be the node's
+	restrictedSet = "restricted" // destinations that only some sources may reach
+	allowedSet    = "allowed"    // a restricted destination and a range of sources
+	reservedSet   = "reserved"   // addresses that are never forwarded
+)
+
+// elementsPerMessage keeps a list of elements, up to 100 bytes each, below the 64 KiB of a netlink attribute.
+const elementsPerMessage = 600
+
+// element is a key in the kernel's form. Only an interval has an end.
+type element struct{ key, end string }
+
+// destinationElement pads the protocol and the port to four bytes each.
+func destinationElement(protocol uint8, to netip.AddrPort) element {
+	return element{key: string(append(to.Addr().AsSlice(), protocol, 0, 0, 0, byte(to.Port()>>8), byte(to.Port()), 0, 0))}
+}
+
+type set struct {
+	name     string // without the family
+	family   int
+	header   *nftables.Set
+	elements map[element]bool
+	changes  map[element]bool // not sent yet: true to add, false to delete
+}
+
+type sets []*set
+
+func newSets(families []netip.Addr) (all sets) {
+	for _, like := range families {
+		address := nftables.TypeIPAddr
+		if like.Is6() {
+			address = nftables.TypeIP6Addr
+		}
+		add := func(name string, key nftables.SetDatatype) {
+			all = append(all, &set{name: name, family: familyOf(like), elements: map[element]bool{}, header: &nftables.Set{
+				Table: table, Name: nameFor(name, like), ID: uint32(len(all) + 1), KeyType: key,
+				Interval: name == allowedSet, Concatenation: name == allowedSet,
+			}})
+		}
+		for _, name := range []string{proxiedSet, exposedSet, restrictedSet} {
+			add(name, nftables.MustConcatSetType(address, nftables.TypeInetProto, nftables.TypeInetService))
+		}
+		add(allowedSet, nftables.MustConcatSetType(address, nftables.TypeInetProto, nftables.TypeInetService, address))
+		add(reservedSet, address)
+	}
+	return all
+}
+
+// put adds or removes elements in the set of like's family. It ignores a family that the node lacks.
+func (all sets) put(name string, like netip.Addr, present bool, elements ...element) {
+	i := slices.IndexFunc(all, func(s *set) bool { return s.name == name && s.family == familyOf(like) })
+	if i < 0 || !like.IsValid() {
+		return
+	}
+	for _, e := range elements {
+		all[i].put(e, present)
+	}
+}
+
+func (s *set) put(e element, present bool) {
+	if s.elements[e] == present {
+		return
+	}
+	if present {
+		s.elements[e] = true
+	} else {
+		delete(s.elements, e)
+	}
+	if _, undone := s.changes[e]; undone {
+		delete(s.changes, e)
+		return
+	}
+	if s.changes == nil {
+		s.changes = map[element]bool{}
+	}
+	s.changes[e] = present
+}
+
+func (all sets) changed() bool {
+	return slices.ContainsFunc(all, func(s *set) bool { return len(s.changes) > 0 })
+}
+
+func (all sets) forgetChanges() {
+	for _, s := range all {
+		s.changes = nil
+	}
+}
+
+func (all sets) queueChanges(c *nftables.Conn) (err error) {
+	for _, s := range all {
+		lists := map[bool][]element{}
+		for e, present := range s.changes {
+			lists[present] = append(lists[present], e)
+		}
+		err = errors.Join(err, s.queue(c.SetDeleteElements, lists[false]), s.queue(c.SetAddElements, lists[true]))
+	}
+	return err
+}
+
+func (s *set) queue(message func(*nftables.Set, []nftables.SetElement) error, elements []element) error {
+	for chunk := range slices.Chunk(elements, elementsPerMessage) {
+		list := make([]nftables.SetElement, len(chunk))
+		for i, e := range chunk {
+			list[i].Key, list[i].KeyEnd = []byte(e.key), []byte(e.end)
+		}
+		if err := message(s.header, list); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *set) intact(c *nftables.Conn) bool {
+	have, err := c.GetSetElements(s.header)
+	return err == nil && len(have) == len(s.elements) && !slices.ContainsFunc(have, func(e nftables.SetElement) bool {
+		return !s.elements[element{string(e.Key), string(e.KeyEnd)}]
+	})
+}
