@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/listener"
@@ -17,8 +18,8 @@ import (
 
 func (c *Config) validateClientAddresses() error {
 	var errs error
-	if ip := c.VirtualIP; ip.IsValid() && (!ip.Is4() || ip == c.Bind) {
-		errs = fmt.Errorf("--virtual-ip %s: it must be an unused IPv4 address in the network of --bind", ip)
+	if ip := c.VirtualIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() != c.Bind.Is4() || ip == c.Bind) {
+		errs = fmt.Errorf("--virtual-ip %s: it must be an unused address in the network of --bind", ip)
 	}
 	for _, name := range c.TLSSANs {
 		if _, err := netip.ParseAddr(name); err != nil && len(validation.IsDNS1123Subdomain(name)) > 0 {

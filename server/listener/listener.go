@@ -74,7 +74,7 @@ func (l *Listener) AlsoOn(address netip.AddrPort) error {
 		closed := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_FREEBIND, 1) })
 		return errors.Join(closed, err)
 	}}
-	tcp, err := config.Listen(l.life, "tcp4", address.String())
+	tcp, err := config.Listen(l.life, "tcp", address.String())
 	if err != nil {
 		return err
 	}

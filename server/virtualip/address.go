@@ -54,7 +54,7 @@ func (a *Address) compete(ctx context.Context, knowsLeader func() bool) error {
 	e := election{self: a.link.device.Attrs().HardwareAddr, delay: rand.N(maxDelay)}
 	var renewed, announced time.Time
 	for ctx.Err() == nil {
-		from, err := a.link.arp.receive(tickInterval)
+		from, err := a.link.receive(tickInterval)
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (a *Address) compete(ctx context.Context, knowsLeader func() bool) error {
 			renewed, err = now, a.link.renew()
 		}
 		if err == nil && e.claims && now.Sub(announced) >= announceInterval {
-			announced, err = now, a.link.arp.announce(e.self)
+			announced, err = now, a.link.announce()
 		}
 		if err != nil {
 			return err
@@ -81,4 +81,4 @@ func (a *Address) compete(ctx context.Context, knowsLeader func() bool) error {
 }
 
 // Close removes the address from this machine. Run must have returned.
-func (a *Address) Close() error { return errors.Join(a.link.release(), a.link.arp.file.Close()) }
+func (a *Address) Close() error { return errors.Join(a.link.release(), a.link.conn.Close()) }

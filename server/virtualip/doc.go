@@ -1,6 +1,6 @@
-// Package virtualip gives the API one IPv4 address that a live server holds.
+// Package virtualip gives the API one address that a live server holds.
 //
-// The holder puts the address on its interface and announces it by gratuitous ARP five times a second. The announcements
+// The holder puts the address on its interface and announces it by ARP or NDP five times a second. The announcements
 // are also its heartbeat: a server that hears none for 0.6 s, and knows a Raft leader, takes the address over.
 // The address has a short lifetime, so the kernel removes it from a holder that was killed or frozen.
 //

@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/neighbor"
 )
 
 // lifetime is the number of seconds after which the kernel removes an address that is not renewed.
@@ -18,11 +22,12 @@ const lifetime = 3
 type link struct {
 	device  netlink.Link
 	address netlink.Addr
-	arp     *arpSocket
+	ip      netip.Addr
+	conn    *neighbor.Conn
 }
 
 func openLink(ip, own netip.Addr) (*link, error) {
-	addresses, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // pods' links come and go meanwhile
 		return nil, err
 	}
@@ -45,20 +50,43 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a := device.Attrs(); len(a.HardwareAddr) != macSize || a.RawFlags&(unix.IFF_NOARP|unix.IFF_LOOPBACK) != 0 {
-		return nil, fmt.Errorf("the interface %s has no ARP: use a DNS name or a load balancer with --tls-san instead", a.Name)
+	ethernet, err := neighbor.LinkOf(device, ip)
+	if err != nil {
+		return nil, fmt.Errorf("%w: use a DNS name or a load balancer with --tls-san instead", err)
 	}
-	routes, _ := netlink.RouteList(device, netlink.FAMILY_V4) // a part of the list only weakens this check
+	routes, _ := netlink.RouteList(device, netlink.FAMILY_ALL) // a part of the list only weakens this check
 	if slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Gw.Equal(ip.AsSlice()) }) {
 		return nil, errors.New("it is the address of a gateway: choose an unused one")
 	}
-	arp, err := openARP(home.LinkIndex, ip)
+	conn, err := neighbor.Open(ethernet)
 	if err != nil {
-		return nil, fmt.Errorf("opening a socket for ARP: %w", err)
+		return nil, err
 	}
-	// As a /32 it brings no route, so it is never the source of this machine's connections to others.
-	single := &net.IPNet{IP: ip.AsSlice(), Mask: net.CIDRMask(32, 32)}
-	return &link{device, netlink.Addr{IPNet: single, ValidLft: lifetime, PreferedLft: lifetime}, arp}, nil
+	// The address must never be the source of this machine's connections. A /32 has no route, and so is not chosen.
+	// An IPv6 address has to be deprecated for that.
+	address := netlink.Addr{IPNet: netlink.NewIPNet(ip.AsSlice()), ValidLft: lifetime, PreferedLft: lifetime}
+	if ip.Is6() {
+		address.PreferedLft, address.Flags = 0, unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE
+	}
+	return &link{device, address, ip, conn}, nil
+}
+
+func (l *link) announce() error {
+	return l.conn.Send(neighbor.Message{Kind: neighbor.Announcement, Target: l.ip, Multicast: true})
+}
+
+// receive returns the sender of the next announcement, or nil if no announcement comes within the time.
+func (l *link) receive(within time.Duration) (net.HardwareAddr, error) {
+	for deadline := time.Now().Add(within); ; {
+		switch m, err := l.conn.Receive(deadline); {
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			return nil, nil
+		case err != nil:
+			return nil, err
+		case m.Kind == neighbor.Announcement && m.Target == l.ip:
+			return m.Peer[:], nil
+		}
+	}
 }
 
 // renew adds the address, or starts its lifetime again.

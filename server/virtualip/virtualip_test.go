@@ -1,10 +1,12 @@
 package virtualip
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -94,5 +96,39 @@ func TestAddressesThatCannotWork(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s beside %s: %v, want %q", c.ip, c.own, err, c.want)
 		}
+	}
+}
+
+func TestHolderIsHeardAndReached(t *testing.T) {
+	for _, text := range []string{"192.0.2.1/24", "2001:db8::1/64"} {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatalf("%s: %v", text, err)
+			}
+		}
+		own, here, there := netip.MustParsePrefix(text), nstest.New(t), nstest.New(t)
+		other, ip := own.Addr().Next(), own.Addr().Next().Next()
+		nstest.Join(t, here, "eth0", own, there, "eth0", netip.PrefixFrom(other, own.Bits()))
+		var holder, standby *link
+		must(here.Do(func() (err error) { holder, err = openLink(ip, own.Addr()); return err }))
+		must(there.Do(func() (err error) { standby, err = openLink(ip, other); return err }))
+		holder.address.ValidLft = 600 // outlasts a slow test
+		must(here.Do(holder.renew))
+		for try := 0; ; try++ {
+			_ = holder.announce() // a new link drops packets for a moment
+			if from, err := standby.receive(tickInterval); from != nil {
+				break
+			} else if err != nil || try == 600 {
+				t.Fatalf("%s is not announced: %v", ip, err)
+			}
+		}
+		if _, err := there.Dial(t.Context(), "tcp", netip.AddrPortFrom(ip, 1).String()); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("%s is not reached: %v", ip, err)
+		}
+		if way := here.Shell(t, "ip route get "+other.String()); !strings.Contains(way, "src "+own.Addr().String()) {
+			t.Errorf("the holder connects by %s", way)
+		}
+		must(errors.Join(here.Do(holder.release), holder.conn.Close(), standby.conn.Close()))
 	}
 }

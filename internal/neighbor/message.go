@@ -1,0 +1,141 @@
+package neighbor
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"net"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/rawip"
+)
+
+// MAC is an Ethernet address.
+type MAC [6]byte
+
+func (m MAC) String() string { return net.HardwareAddr(m[:]).String() }
+
+// Kind is the meaning of a message.
+type Kind int
+
+// The kinds of messages.
+const (
+	// Request asks for the machine with the target address.
+	Request Kind = iota + 1
+	// Probe is a request without the sender's address, as in duplicate address detection. It changes no cache.
+	Probe
+	// Reply answers a request or a probe.
+	Reply
+	// Announcement tells all machines that the sender has the target address.
+	Announcement
+)
+
+// Message is one packet.
+type Message struct {
+	Kind   Kind
+	Target netip.Addr
+	// Client is the address of the machine that asks, in a request and in its reply.
+	Client netip.Addr
+	// Peer is the sender of a received message, and the receiver of a message to send.
+	Peer MAC
+	// Multicast says that the message goes to all machines that are interested in the target.
+	Multicast bool
+}
+
+// Answer returns the reply to a request or a probe.
+func (m Message) Answer() Message {
+	return Message{Kind: Reply, Target: m.Target, Client: m.Client, Peer: m.Peer}
+}
+
+// arpHeader begins ARP for IPv4 over Ethernet. The low byte of the operation follows.
+const arpHeader = "\x00\x01\x08\x00\x06\x04\x00"
+
+const arpRequest, arpReply = 1, 2
+
+func (m Message) encodeARP(self MAC) (packet []byte, group MAC) {
+	operation, from, to, toMAC := byte(arpRequest), cmp.Or(m.Client, netip.IPv4Unspecified()), m.Target, MAC{}
+	switch m.Kind {
+	case Reply:
+		operation, from, to, toMAC = arpReply, to, from, m.Peer
+	case Announcement:
+		from = m.Target
+	}
+	return slices.Concat([]byte(arpHeader), []byte{operation}, self[:], from.AsSlice(), toMAC[:], to.AsSlice()),
+		MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+}
+
+// decodeARP returns the zero message for any other packet.
+func decodeARP(p []byte) Message {
+	if len(p) < 28 || !bytes.HasPrefix(p, []byte(arpHeader)) || p[7] != arpRequest && p[7] != arpReply {
+		return Message{}
+	}
+	from, to := netip.AddrFrom4([4]byte(p[14:])), netip.AddrFrom4([4]byte(p[24:]))
+	switch {
+	case from == to:
+		return Message{Kind: Announcement, Target: from}
+	case p[7] == arpReply:
+		return Message{Kind: Reply, Target: from}
+	case from.IsUnspecified():
+		return Message{Kind: Probe, Target: to}
+	}
+	return Message{Kind: Request, Target: to, Client: from}
+}
+
+// The layout of neighbor discovery.
+const (
+	offsetNextHeader, ipv6Header = 6, 40
+	solicitation, advertisement  = 135, 136
+	solicited, override          = 0x40, 0x20
+	sourceOption, targetOption   = 1, 2
+	// onLink is the hop limit that proves that no router has forwarded the packet.
+	onLink = 255
+)
+
+// solicitedNode returns the multicast group in which machines ask for the address.
+func solicitedNode(a netip.Addr) netip.Addr {
+	b := a.As16()
+	return netip.AddrFrom16([16]byte{0xff, 2, 11: 1, 0xff, b[13], b[14], b[15]})
+}
+
+func (m Message) encodeNDP(self MAC) (packet []byte, group MAC) {
+	from, to := cmp.Or(m.Client, netip.IPv6Unspecified()), solicitedNode(m.Target)
+	body := append([]byte{solicitation, 7: 0}, m.Target.AsSlice()...)
+	switch m.Kind {
+	case Request:
+		body = append(append(body, sourceOption, 1), self[:]...)
+	case Reply, Announcement:
+		from, to = m.Target, cmp.Or(m.Client, netip.IPv6LinkLocalAllNodes())
+		body = append(append(body, targetOption, 1), self[:]...)
+		body[0], body[4] = advertisement, override
+		if m.Client.IsValid() {
+			body[4] |= solicited
+		}
+	}
+	packet = slices.Concat([]byte{6 << 4, 5: byte(len(body)), unix.IPPROTO_ICMPV6, onLink}, from.AsSlice(), to.AsSlice(), body)
+	pseudoHeader := []byte{0, byte(len(body)), 0, unix.IPPROTO_ICMPV6} // and the addresses, which precede the body
+	binary.BigEndian.PutUint16(packet[ipv6Header+2:], rawip.Checksum(pseudoHeader, packet[8:]))
+	b := to.As16()
+	return packet, MAC{0x33, 0x33, b[12], b[13], b[14], b[15]}
+}
+
+// decodeNDP returns the zero message for any other packet.
+func decodeNDP(p []byte, multicast bool) Message {
+	if len(p) < ipv6Header+24 || p[offsetNextHeader] != unix.IPPROTO_ICMPV6 || p[7] != onLink || p[ipv6Header+1] != 0 {
+		return Message{}
+	}
+	from, target := netip.AddrFrom16([16]byte(p[8:])), netip.AddrFrom16([16]byte(p[ipv6Header+8:]))
+	switch kind := p[ipv6Header]; {
+	case kind == advertisement && multicast:
+		return Message{Kind: Announcement, Target: target}
+	case kind == advertisement:
+		return Message{Kind: Reply, Target: target}
+	case kind != solicitation:
+		return Message{}
+	case from.IsUnspecified():
+		return Message{Kind: Probe, Target: target}
+	}
+	return Message{Kind: Request, Target: target, Client: from}
+}

@@ -1,0 +1,69 @@
+package neighbor
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/internal/nstest"
+)
+
+func TestLinuxAnswersRequestsAndProbes(t *testing.T) {
+	for _, text := range []string{"192.0.2.1/24", "2001:db8::1/64"} {
+		own := netip.MustParsePrefix(text)
+		ns, other := nstest.New(t), own.Addr().Next()
+		nstest.Join(t, ns, "eth0", own, nstest.New(t), "eth0", netip.PrefixFrom(other, own.Bits()))
+		device, err := ns.Links().LinkByName("eth0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, question := range []Message{{Kind: Probe}, {Kind: Request, Client: own.Addr()}} {
+			question.Target, question.Multicast = other, true
+			if err := ns.Do(func() error {
+				return ask(Link{device.Attrs().Index, MAC(device.Attrs().HardwareAddr), other.Is6()}, question)
+			}); err != nil {
+				t.Errorf("%+v: %v", question, err)
+			}
+		}
+	}
+}
+
+// ask repeats the question, because a new link drops packets for a moment.
+func ask(l Link, question Message) error {
+	c, err := Open(l)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for range 300 {
+		for err = c.Send(question); err == nil; {
+			var m Message
+			if m, err = c.Receive(time.Now().Add(100 * time.Millisecond)); m.Target == question.Target && m.Kind >= Reply {
+				return nil
+			}
+		}
+	}
+	return err
+}
+
+func FuzzDecode(f *testing.F) {
+	for kind := Request; kind <= Announcement; kind++ {
+		arp, _ := Message{Kind: kind, Target: netip.MustParseAddr("192.0.2.1")}.encodeARP(MAC{2})
+		ndp, _ := Message{Kind: kind, Target: netip.MustParseAddr("2001:db8::1")}.encodeNDP(MAC{2})
+		for _, seed := range [][]byte{arp, ndp, arp[:27], ndp[:63]} {
+			f.Add(seed)
+		}
+	}
+	f.Fuzz(func(t *testing.T, packet []byte) {
+		if m := decodeARP(packet); m.Kind != 0 {
+			if answer, _ := m.Answer().encodeARP(MAC{2}); decodeARP(answer).Target != m.Target {
+				t.Errorf("%+v is answered by %x", m, answer)
+			}
+		}
+		if m := decodeNDP(packet, true); m.Kind != 0 {
+			if answer, _ := m.Answer().encodeNDP(MAC{2}); decodeNDP(answer, false).Target != m.Target {
+				t.Errorf("%+v is answered by %x", m, answer)
+			}
+		}
+	})
+}
