@@ -1,0 +1,215 @@
+package announcer
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/servicefeed"
+)
+
+const (
+	// Ticks vary by tickJitter, so that two nodes do not keep acting at the same moment.
+	tickInterval, tickJitter = 150 * time.Millisecond, 20 * time.Millisecond
+	// refreshInterval is the least time between two looks at an address's route and rank.
+	refreshInterval = 5 * time.Second
+)
+
+// Config connects an Announcer to its agent.
+type Config struct {
+	Node string
+	// Own returns this agent's Node or nil, and Nodes returns all Nodes.
+	Own   func() *corev1.Node
+	Nodes func() []*corev1.Node
+	// Check fails unless a server with a leader answers.
+	Check func(context.Context) error
+	// Record queues an event.
+	Record func(about corev1.ObjectReference, kind, reason, message string)
+}
+
+// Announcer competes for the addresses of all load balancers.
+type Announcer struct {
+	cfg     Config
+	log     *slog.Logger
+	updates chan []servicefeed.Entry
+
+	byService map[types.NamespacedName][]netip.Addr
+	addresses map[netip.Addr]*address
+	sockets   sockets
+	contact   contact
+	ticked    time.Time
+}
+
+// address is one address of a Service.
+type address struct {
+	service    corev1.ObjectReference
+	candidates candidates
+	refresh    time.Time
+	failure    string // the last that was reported
+	held       bool   // at the last tick
+
+	election *election // nil while the node cannot announce the address
+	link     neighbor.Link
+	group    io.Closer // nil for IPv4
+}
+
+// New returns an Announcer without addresses.
+func New(cfg Config, log *slog.Logger) *Announcer {
+	return &Announcer{cfg: cfg, log: log, updates: make(chan []servicefeed.Entry), contact: contact{check: cfg.Check},
+		byService: map[types.NamespacedName][]netip.Addr{}, addresses: map[netip.Addr]*address{},
+		sockets: sockets{open: map[neighbor.Link]*socket{}, inbox: make(chan received, 64)}}
+}
+
+// Update passes changed Services to Run.
+func (a *Announcer) Update(ctx context.Context, changed []servicefeed.Entry) {
+	select {
+	case a.updates <- changed:
+	case <-ctx.Done():
+	}
+}
+
+// Run works until ctx ends, and then hands its addresses over.
+func (a *Announcer) Run(ctx context.Context) {
+	var tick <-chan time.Time
+	for ctx.Err() == nil {
+		select {
+		case changed := <-a.updates:
+			for _, entry := range changed {
+				a.update(entry)
+			}
+		case r := <-a.sockets.inbox:
+			if ad := a.addresses[r.message.Target]; ad != nil && ad.election != nil && ad.link == r.link {
+				ad.election.receive(r.message)
+			}
+		case <-tick:
+			tick = nil
+			a.tick(ctx, time.Now())
+		case <-ctx.Done():
+		}
+		if tick == nil && len(a.addresses) > 0 {
+			tick = time.After(tickInterval + rand.N(tickJitter))
+		}
+	}
+	for _, ad := range a.addresses {
+		a.leave(ad)
+	}
+	a.sockets.readers.Wait()
+	a.contact.wait()
+}
+
+func (a *Announcer) update(entry servicefeed.Entry) {
+	var wanted []netip.Addr
+	if entry.Service != nil {
+		wanted = loadbalancer.Announced(entry.Service)
+	}
+	for _, ip := range a.byService[entry.Name] {
+		ad := a.addresses[ip] // it may have passed to another Service in the same batch
+		if ad != nil && ad.service.Namespace == entry.Name.Namespace && ad.service.Name == entry.Name.Name && !slices.Contains(wanted, ip) {
+			a.leave(ad)
+			delete(a.addresses, ip)
+		}
+	}
+	if len(wanted) == 0 {
+		delete(a.byService, entry.Name)
+		return
+	}
+	a.byService[entry.Name] = wanted
+	for _, ip := range wanted {
+		if a.addresses[ip] == nil {
+			a.addresses[ip] = &address{}
+		}
+		ad, s := a.addresses[ip], entry.Service
+		ad.service = corev1.ObjectReference{APIVersion: "v1", Kind: "Service", Namespace: s.Namespace, Name: s.Name, UID: s.UID}
+		ad.candidates, ad.refresh = candidatesOf(entry, ip), time.Time{}
+	}
+}
+
+func (a *Announcer) tick(ctx context.Context, now time.Time) {
+	own, nodes := a.cfg.Own(), sync.OnceValue(a.cfg.Nodes)
+	stalled := now.Sub(a.ticked) > takeAfter*tickInterval // another node may have taken over
+	a.ticked = now
+	var elections []*election
+	inFront := false
+	for ip, ad := range a.addresses {
+		if now.After(ad.refresh) {
+			ad.refresh = now.Add(refreshInterval + rand.N(refreshInterval))
+			a.refresh(ip, ad, nodes())
+		}
+		e := ad.election
+		if e == nil {
+			continue
+		}
+		if e.holds && !ad.held {
+			a.log.Info("this node announces the address of a load balancer", "address", ip)
+			a.cfg.Record(ad.service, corev1.EventTypeNormal, "Announced", fmt.Sprintf("Node %s announces %s", a.cfg.Node, ip))
+		} else if ad.held && !e.holds {
+			a.log.Info("another machine announces the address of a load balancer", "address", ip, "mac", e.holder.String())
+		}
+		ad.held, e.eligible, e.claims = e.holds, ad.candidates.include(own), e.claims && !stalled
+		inFront = inFront || e.holds || e.eligible && e.rank < frontRanks
+		elections = append(elections, e)
+	}
+	tickAll(elections, a.contact.poll(ctx, now, inFront))
+}
+
+// refresh follows changes of the node's interfaces and of the other nodes.
+func (a *Announcer) refresh(ip netip.Addr, ad *address, nodes []*corev1.Node) {
+	rank := ad.candidates.rank(a.cfg.Node, nodes)
+	link, source, err := route(ip)
+	if err == nil && (ad.election == nil || link != ad.link) {
+		a.leave(ad)
+		err = a.enter(ip, ad, link)
+	}
+	switch {
+	case err == nil:
+		ad.election.source, ad.election.rank, ad.failure = source, rank, ""
+	case err.Error() != ad.failure && rank < frontRanks:
+		ad.failure = err.Error()
+		a.log.Warn("this node cannot announce the address of a load balancer", "address", ip, "error", err)
+		a.cfg.Record(ad.service, corev1.EventTypeWarning, "CannotAnnounce",
+			fmt.Sprintf("Node %s cannot announce %s: %v. Use a range in an Ethernet network of the nodes.", a.cfg.Node, ip, err))
+	}
+}
+
+// enter joins the election of the address on a link.
+func (a *Announcer) enter(ip netip.Addr, ad *address, link neighbor.Link) error {
+	conn, err := a.sockets.acquire(link)
+	if err != nil {
+		return err
+	}
+	if link.IPv6 {
+		if ad.group, err = link.Join(ip); err != nil {
+			a.sockets.release(link)
+			return err
+		}
+	}
+	ad.link, ad.election = link, &election{address: ip, self: link.MAC, send: func(m neighbor.Message) {
+		_ = conn.Send(m) // the election tolerates lost packets
+	}}
+	return nil
+}
+
+func (a *Announcer) leave(ad *address) {
+	if ad.election == nil {
+		return
+	}
+	if ad.election.holds {
+		ad.election.resign()
+	}
+	if ad.group != nil {
+		_ = ad.group.Close() // nothing was written
+	}
+	a.sockets.release(ad.link)
+	ad.election, ad.group, ad.held = nil, nil, false
+}

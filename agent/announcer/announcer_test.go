@@ -1,0 +1,64 @@
+package announcer
+
+import (
+	"net/netip"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/servicefeed"
+)
+
+// entry returns a load balancer with a ready endpoint on node a and an unready one on node b.
+func entry(name, ip string) servicefeed.Entry {
+	s := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	s.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: ip}}
+	s.Status.Conditions = []metav1.Condition{{Type: loadbalancer.Condition, Message: loadbalancer.Message("", s.Status.LoadBalancer.Ingress)}}
+	return servicefeed.Entry{Name: types.NamespacedName{Name: name}, Service: s, Slices: []*discoveryv1.EndpointSlice{{AddressType: "IPv4",
+		Endpoints: []discoveryv1.Endpoint{{NodeName: new("a")}, {NodeName: new("b"), Conditions: discoveryv1.EndpointConditions{Ready: new(false)}}}}}}
+}
+
+func TestCandidates(t *testing.T) {
+	var nodes []*corev1.Node
+	for _, n := range [][2]string{{"a", "plain"}, {"b", "edge"}, {"c", corev1.LabelNodeExcludeBalancers}} {
+		nodes = append(nodes, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: n[0], Labels: map[string]string{n[1]: ""}},
+			Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}}})
+	}
+	e := entry("web", "192.0.2.1")
+	expect := func(why, ip, want string) {
+		t.Helper()
+		c, got := candidatesOf(e, netip.MustParseAddr(ip)), ""
+		for _, n := range nodes {
+			if c.include(n) {
+				got += n.Name + string(rune('0'+c.rank(n.Name, nodes)))
+			}
+		}
+		if got != want {
+			t.Errorf("%s: nodes and ranks are %q, want %q", why, got, want)
+		}
+	}
+	expect("policy Cluster", "192.0.2.1", "a0b5")
+	expect("no backend of the family", "2001:db8::1", "")
+	e.Service.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	expect("policy Local", "192.0.2.1", "a0")
+	e.Service.Annotations = map[string]string{loadbalancer.NodesAnnotation: "edge"}
+	expect("a Gateway", "192.0.2.1", "b0")
+}
+
+func TestAddressPassesToAnotherService(t *testing.T) {
+	a := New(Config{}, nil)
+	old, next := entry("old", "192.0.2.1"), entry("next", "192.0.2.1")
+	for _, e := range []servicefeed.Entry{old, next, {Name: old.Name}} {
+		if a.update(e); len(a.addresses) != 1 {
+			t.Fatalf("after %v: %v", e.Name, a.addresses)
+		}
+	}
+	next.Service.Status.LoadBalancer.Ingress[0].IP = "192.0.2.2" // by another controller
+	if a.update(next); len(a.addresses)+len(a.byService) > 0 {
+		t.Errorf("left: %v, %v", a.addresses, a.byService)
+	}
+}

@@ -1,0 +1,73 @@
+package announcer
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/servicefeed"
+)
+
+// candidates describes the nodes that may hold an address.
+type candidates struct {
+	address netip.Addr
+	// backends has the nodes with a ready endpoint, and "" for an endpoint outside the cluster.
+	backends map[string]bool
+	// others selects the eligible nodes without a backend.
+	others labels.Selector
+}
+
+func candidatesOf(entry servicefeed.Entry, address netip.Addr) candidates {
+	c := candidates{address, map[string]bool{}, labels.Nothing()}
+	if text, ok := entry.Service.Annotations[loadbalancer.NodesAnnotation]; ok {
+		if selector, err := labels.Parse(text); err == nil {
+			c.others = selector
+		}
+		return c
+	}
+	for _, slice := range entry.Slices {
+		for _, e := range slice.Endpoints {
+			if string(slice.AddressType) == string(dualstack.Family(address)) && ptr.Deref(e.Conditions.Ready, true) {
+				c.backends[ptr.Deref(e.NodeName, "")] = true
+			}
+		}
+	}
+	if len(c.backends) > 0 && entry.Service.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
+		c.others = labels.Everything()
+	}
+	return c
+}
+
+func (c candidates) include(node *corev1.Node) bool {
+	return node != nil && loadbalancer.Usable(node) && (c.backends[node.Name] || c.others.Matches(labels.Set(node.Labels)))
+}
+
+// rank counts the candidates ahead of a node. Nodes with a backend come first by a margin. A hash orders the rest, so
+// that addresses spread over the nodes.
+func (c candidates) rank(name string, nodes []*corev1.Node) (rank int) {
+	own := c.order(name)
+	for _, node := range nodes {
+		if c.include(node) && c.order(node.Name) < own {
+			rank++
+		}
+	}
+	if len(c.backends) > 0 && !c.backends[name] {
+		return max(rank, maxDelay)
+	}
+	return rank
+}
+
+func (c candidates) order(node string) uint64 {
+	sum := sha256.Sum256(append(c.address.AsSlice(), node...))
+	order := uint64(binary.BigEndian.Uint32(sum[:]))
+	if !c.backends[node] {
+		order += 1 << 32
+	}
+	return order
+}

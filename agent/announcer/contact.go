@@ -1,0 +1,48 @@
+package announcer
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	checkInterval = 500 * time.Millisecond
+	checkTimeout  = 2 * time.Second
+	// cutOffAfter leaves time for an election, and for the client's move to another server.
+	cutOffAfter = 5 * time.Second
+)
+
+// contact tracks whether the node reaches a server that has a leader.
+type contact struct {
+	check            func(context.Context) error
+	result           chan error // nil unless a check is under way
+	checked, reached time.Time
+}
+
+// poll collects the last check's result, and starts the next check if it is needed and due.
+func (c *contact) poll(ctx context.Context, now time.Time, needed bool) (connected bool) {
+	select {
+	case err := <-c.result:
+		if c.result = nil; err == nil {
+			c.reached = c.checked
+		}
+	default:
+	}
+	if needed && c.result == nil && now.Sub(c.checked) >= checkInterval {
+		result := make(chan error, 1)
+		c.result, c.checked = result, now
+		go func() {
+			ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+			defer cancel()
+			result <- c.check(ctx)
+		}()
+	}
+	return now.Sub(c.reached) < cutOffAfter
+}
+
+// wait returns when no check is under way.
+func (c *contact) wait() {
+	if c.result != nil {
+		<-c.result
+	}
+}

@@ -1,0 +1,88 @@
+package announcer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/holt-project/holt/internal/neighbor"
+)
+
+// route returns the link by which the node would reach the address, and the node's own address there.
+func route(address netip.Addr) (link neighbor.Link, source netip.Addr, err error) {
+	routes, err := netlink.RouteGet(address.AsSlice())
+	if err != nil {
+		return link, source, fmt.Errorf("finding the route to it: %w", err)
+	}
+	if len(routes) == 0 || routes[0].Src == nil {
+		return link, source, errors.New("the node has no address of its family")
+	}
+	device, err := netlink.LinkByIndex(routes[0].LinkIndex)
+	if err == nil {
+		link, err = neighbor.LinkOf(device, address)
+	}
+	source, _ = netip.AddrFromSlice(routes[0].Src)
+	return link, source.Unmap(), err
+}
+
+// received is a message with the link that it came by.
+type received struct {
+	link    neighbor.Link
+	message neighbor.Message
+}
+
+// sockets keeps one packet socket for each link in use.
+type sockets struct {
+	open    map[neighbor.Link]*socket
+	inbox   chan received
+	readers sync.WaitGroup
+}
+
+type socket struct {
+	conn  *neighbor.Conn
+	stop  context.CancelFunc
+	users int
+}
+
+func (s *sockets) acquire(link neighbor.Link) (*neighbor.Conn, error) {
+	if s.open[link] == nil {
+		conn, err := neighbor.Open(link)
+		if err != nil {
+			return nil, err
+		}
+		ctx, stop := context.WithCancel(context.Background())
+		s.open[link] = &socket{conn: conn, stop: stop}
+		s.readers.Go(func() { s.read(ctx, link, conn) })
+	}
+	s.open[link].users++
+	return s.open[link].conn, nil
+}
+
+func (s *sockets) release(link neighbor.Link) {
+	socket := s.open[link]
+	if socket.users--; socket.users == 0 {
+		delete(s.open, link)
+		socket.stop()
+		s.readers.Go(func() { _ = socket.conn.Close() }) // the kernel takes many milliseconds to close a packet socket
+	}
+}
+
+func (s *sockets) read(ctx context.Context, link neighbor.Link, conn *neighbor.Conn) {
+	for ctx.Err() == nil {
+		m, err := conn.Receive(time.Time{})
+		inbox, retry := s.inbox, (<-chan time.Time)(nil)
+		if err != nil { // the interface went down; the socket works again when it is up
+			inbox, retry = nil, time.After(tickInterval)
+		}
+		select {
+		case inbox <- received{link, m}:
+		case <-retry:
+		case <-ctx.Done():
+		}
+	}
+}
