@@ -80,6 +80,17 @@ func TestExplodingPatterns(t *testing.T) {
 	c.must("POST", widgets, widget("a", `{"text":"`+long+`"}`), 422).has(t, "would take too long")
 }
 
+func TestExplodingPatternsInLoops(t *testing.T) {
+	c := newWidgetCluster(t, manyFields(1, `{type: array, maxItems: 50, items: {type: string, maxLength: 20000},
+		x-kubernetes-validations: [{rule: "self.all(x, x.matches('^a|(a?){1000}b'))"}]}`))
+	list := func(items, length int) string {
+		return widget("a", `{"f0":[`+strings.Repeat(`"`+strings.Repeat("a", length)+`",`, items)+`"a"]}`)
+	}
+	c.must("POST", widgets, list(1, 20_000), 422).has(t, "matches would exceed")
+	c.must("POST", widgets, list(40, 1000), 422).has(t, "cost limit exceeded")
+	c.must("POST", widgets, list(40, 100), 201)
+}
+
 func TestRuleThatCostsTooMuchAtRunTime(t *testing.T) {
 	c := newWidgetCluster(t, manyFields(1, `{type: string, maxLength: 20000, x-kubernetes-validations: [{rule: "self.contains('`+strings.Repeat("a", 10_000)+`')"}]}`))
 	c.must("POST", widgets, widget("a", `{"f0":"`+strings.Repeat("a", 20_000)+`"}`), 422).has(t, "cost limit exceeded")

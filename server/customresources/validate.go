@@ -18,6 +18,7 @@ import (
 	"k8s.io/kube-openapi/pkg/validation/spec"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/celguard"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/kinds/crdspec"
 )
@@ -26,8 +27,8 @@ import (
 // managedFields, so a client can always send a stored object back.
 const maxDepth = 128
 
-// rulesTimeout backs up the cost limits. It is long, so a busy machine does not refuse valid objects.
-const rulesTimeout = 30 * time.Second
+// rulesTime is the processor time for the rules of one object. Some operations are slower than their cost says.
+const rulesTime = 800 * time.Millisecond
 
 // validator holds what a version compiles at its first write.
 type validator struct {
@@ -51,8 +52,10 @@ func newValidator(v *version, index int) (*validator, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &validator{schema: s, openAPI: openAPI, whole: whole, patterns: crdspec.NewPatterns(props),
-		rules: cel.NewValidator(s, true, celconfig.PerCallLimit)}
+	c := &validator{schema: s, openAPI: openAPI, whole: whole, patterns: crdspec.NewPatterns(props)}
+	if c.rules, err = crdspec.NewRules(s); err != nil {
+		return nil, err
+	}
 	if status, ok := openAPI.Properties["status"]; ok {
 		c.status = schemavalidation.NewSchemaValidatorFromOpenAPI(&status)
 	}
@@ -120,9 +123,13 @@ func (c *validator) evaluate(errs field.ErrorList, next, old any, options ...cel
 		return append(errs, field.Invalid(nil, nil,
 			"some validation rules were not checked because the object was invalid; correct the existing errors to complete validation"))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), rulesTimeout)
-	defer cancel()
-	failed, _ := c.rules.Validate(ctx, nil, c.schema, next, old, celconfig.RuntimeCELCostBudget, options...)
+	var failed field.ErrorList
+	enough := celguard.LimitCPU(rulesTime, func(ctx context.Context) {
+		failed, _ = c.rules.Validate(ctx, nil, c.schema, next, old, celconfig.RuntimeCELCostBudget, options...)
+	})
+	if !enough && len(failed) > 0 {
+		return append(errs, field.Forbidden(nil, "the validation rules take too long: shorten the object's lists, or simplify the rules"))
+	}
 	return append(errs, failed...)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/celguard"
 )
 
 // maxTotal bounds the distinct new expressions of one object, in bytes, and with them the time to compile.
@@ -53,6 +54,9 @@ type selector struct {
 func (s selector) check(total int) *field.Error {
 	if total > maxTotal {
 		return field.Forbidden(s.path, fmt.Sprintf("the selectors have more than %d bytes together; move some into a DeviceClass", maxTotal))
+	}
+	if _, err := celguard.Environment(); err != nil {
+		return field.InternalError(s.path, err)
 	}
 	result := cel.GetCompiler(cel.Features{EnableConsumableCapacity: true}).
 		CompileCELExpression(s.expression, cel.Options{EnvType: new(environment.NewExpressions)})

@@ -16,6 +16,8 @@ import (
 	"k8s.io/apiserver/pkg/cel/environment"
 	"k8s.io/apiserver/pkg/cel/library"
 	"k8s.io/apiserver/pkg/cel/mutation"
+
+	"github.com/holt-project/holt/server/celguard"
 )
 
 // The inputs of expressions.
@@ -50,7 +52,6 @@ type Scope struct {
 // Compiler compiles the expressions of one policy or webhook.
 type Compiler struct {
 	env       *cel.Env
-	options   []cel.ProgramOption
 	err       error // why there is no env
 	variables *apiservercel.DeclType
 	defined   map[string]*Program
@@ -68,7 +69,11 @@ type Program struct {
 var baseEnvironment = sync.OnceValues(func() (*environment.EnvSet, error) {
 	request := GoType(reflect.TypeFor[admissionv1.AdmissionRequest]()).MaybeAssignTypeName("kubernetes.AdmissionRequest")
 	namespace := GoType(reflect.TypeFor[corev1.Namespace]()).MaybeAssignTypeName("kubernetes.Namespace")
-	return extend(environment.MustBaseEnvSet(environment.DefaultCompatibilityVersion()), []*apiservercel.DeclType{request, namespace},
+	guarded, err := celguard.Environment()
+	if err != nil {
+		return nil, err
+	}
+	return extend(guarded, []*apiservercel.DeclType{request, namespace},
 		cel.Variable(Request, request.CelType()), cel.Variable(Namespace, namespace.CelType()),
 		cel.Variable(Authorizer, library.AuthorizerType), cel.Variable(ResourceAuthorizer, library.ResourceCheckType))
 })
@@ -104,7 +109,6 @@ func NewCompiler(s Scope) *Compiler {
 	}
 	if c.err = err; err == nil {
 		c.env = set.StoredExpressionsEnv()
-		c.options = append(guardOptions(c.env), cel.InterruptCheckFrequency(checkEvery))
 	}
 	return c
 }
@@ -123,7 +127,7 @@ func (c *Compiler) Compile(text string, results ...*cel.Type) *Program {
 	p.output = ast.OutputType()
 	switch {
 	case len(results) == 0 || slices.ContainsFunc(results, p.output.IsExactType):
-		if p.program, p.Err = c.env.Program(ast, c.options...); p.Err != nil {
+		if p.program, p.Err = c.env.Program(ast, cel.InterruptCheckFrequency(checkEvery)); p.Err != nil {
 			p.Err = fmt.Errorf("program instantiation failed: %w", p.Err)
 		}
 	case len(results) == 1:

@@ -4,8 +4,7 @@
 // Invariants:
 //
 //   - An expression and an Evaluation have Kubernetes' cost limits. An Evaluation also has a time limit.
-//   - CEL counts a function's cost after the call and cannot interrupt it. So the arguments of expensive functions are
-//     checked before the call.
+//   - Package celguard bounds each call of an expensive function.
 //
 // One goroutine uses a Compiler or an Evaluation. Any goroutine may use a Program.
 package expression

@@ -10,15 +10,17 @@ import (
 	"github.com/google/cel-go/common/types/traits"
 	"k8s.io/apiserver/pkg/cel/mutation"
 	"k8s.io/apiserver/pkg/cel/mutation/dynamic"
+
+	"github.com/holt-project/holt/server/celguard"
 )
 
-// valueOverhead is what each value counts towards maxResult, in bytes.
+// valueOverhead is what each value counts towards celguard.MaxResult, in bytes.
 const valueOverhead = 32
 
 // Unstructured returns the result of a mutation as maps, slices and scalars. The size is bounded, because a cheap
 // expression can repeat a large input many times.
 func Unstructured(v ref.Val) (any, error) {
-	c := converter{left: maxResult}
+	c := converter{left: celguard.MaxResult}
 	out := c.convert(v)
 	return out, c.err
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/holt-project/holt/server/celguard"
 )
 
 // Go's regular expressions do not backtrack, but a match can take the pattern's size times the string's length.
@@ -25,24 +27,10 @@ func (known patternSizes) of(pattern string) int {
 		return size
 	}
 	if re, err := syntax.Parse(pattern, syntax.Perl); err == nil { // the structural check reports the error
-		size = instructions(re)
+		size = int(celguard.Instructions(re))
 	}
 	known[pattern] = size
 	return size
-}
-
-func instructions(re *syntax.Regexp) int {
-	n := 1
-	if re.Op == syntax.OpLiteral {
-		n = len(re.Rune)
-	}
-	for _, sub := range re.Sub {
-		n += instructions(sub)
-	}
-	if re.Op == syntax.OpRepeat {
-		n *= max(re.Min, re.Max, 1)
-	}
-	return n
 }
 
 // Patterns is the part of a schema that has patterns. nil stands for a schema without any.
@@ -93,7 +81,7 @@ var matchCall = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`\bself((?:\.\w+)*)\.(?:matches|find|findAll)\(\s*r?(?:'+([^']*)'|"+([^"]*)")`)
 })
 
-// rulePatterns returns the patterns in a node's rules. CEL's own cost counts their text, but not their repetitions.
+// rulePatterns returns the patterns in a node's rules. Many items may each have a rule, and nothing interrupts between rules.
 func rulePatterns(s *Props, sizes patternSizes) (found []*Patterns) {
 	for _, rule := range s.XValidations {
 		for _, call := range matchCall().FindAllStringSubmatch(rule.Rule, -1) {

@@ -14,8 +14,9 @@ import (
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel/model"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
-	"k8s.io/apiserver/pkg/cel/environment"
 	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/server/celguard"
 )
 
 // Kubernetes' limits on the estimated cost of one expression, and of all expressions of a schema.
@@ -47,6 +48,21 @@ func (sc ruleScope) child(path *field.Path, most *int64) ruleScope {
 	return sc
 }
 
+// NewRules compiles the CEL rules of a valid schema. It returns nil, and leaves CEL unused, for a schema without rules.
+func NewRules(s *structural.Structural) (*cel.Validator, error) {
+	var err error
+	(&structural.Visitor{Structural: func(node *structural.Structural) (changed bool) {
+		if len(node.XValidations) > 0 {
+			_, err = celguard.Environment()
+		}
+		return false
+	}}).Visit(s)
+	if err != nil {
+		return nil, err
+	}
+	return cel.NewValidator(s, true, celconfig.PerCallLimit), nil
+}
+
 func checkRules(r *report, s *structural.Structural, path *field.Path) {
 	c := &ruleChecker{report: r}
 	c.node(s, ruleScope{path: path, root: true, count: 1})
@@ -74,8 +90,11 @@ func (c *ruleChecker) node(s *structural.Structural, sc ruleScope) {
 
 func (c *ruleChecker) compile(s *structural.Structural, sc ruleScope) {
 	path := sc.path.Child("x-kubernetes-validations")
-	results, err := cel.Compile(s, model.SchemaDeclType(s, sc.root || s.XEmbeddedResource), celconfig.PerCallLimit,
-		environment.MustBaseEnvSet(environment.DefaultCompatibilityVersion()), cel.NewExpressionsEnvLoader())
+	var results []cel.CompilationResult
+	env, err := celguard.Environment()
+	if err == nil {
+		results, err = cel.Compile(s, model.SchemaDeclType(s, sc.root || s.XEmbeddedResource), celconfig.PerCallLimit, env, cel.NewExpressionsEnvLoader())
+	}
 	if err != nil {
 		c.invalid(path, field.OmitValueType{}, err.Error())
 		return

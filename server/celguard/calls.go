@@ -1,4 +1,4 @@
-package expression
+package celguard
 
 import (
 	"regexp"
@@ -14,6 +14,7 @@ import (
 	"github.com/google/cel-go/common/types/ref"
 	"github.com/google/cel-go/common/types/traits"
 	"github.com/google/cel-go/interpreter"
+	celconfig "k8s.io/apiserver/pkg/apis/cel"
 )
 
 // Bounds of one call. Each is a fraction of a second.
@@ -22,8 +23,10 @@ const (
 	maxPattern     = 32 << 10   // bytes
 	maxSearchSteps = 500_000_000
 	maxComparisons = 1_000_000
-	maxResult      = 16 << 20 // bytes
 )
+
+// MaxResult bounds the bytes of a value that an expression builds.
+const MaxResult = 16 << 20
 
 var regexFunctions = []string{"matches", "find", "findAll"}
 
@@ -31,11 +34,11 @@ var regexFunctions = []string{"matches", "find", "findAll"}
 var affordable = map[string]func(args []ref.Val) bool{
 	"sets.contains": fewPairs, "sets.intersects": fewPairs, "sets.equivalent": fewPairs, "distinct": fewPairs,
 	"indexOf": shortSearch, "lastIndexOf": shortSearch,
-	"join": func(args []ref.Val) bool { return len(args) == 1 || size(args[0])*size(args[1]) <= maxResult },
+	"join": func(args []ref.Val) bool { return len(args) == 1 || size(args[0])*size(args[1]) <= MaxResult },
 	"replace": func(args []ref.Val) bool {
 		text, _ := args[0].(types.String)
 		old, _ := args[1].(types.String)
-		return float64(strings.Count(string(text), string(old)))*size(args[2]) <= maxResult
+		return float64(strings.Count(string(text), string(old)))*size(args[2]) <= MaxResult
 	},
 }
 
@@ -75,7 +78,8 @@ func guardOptions(env *cel.Env) []cel.ProgramOption {
 	}
 	for _, name := range regexFunctions {
 		for _, o := range declared[name].OverloadDecls() {
-			options = append(options, cel.OptimizeRegex(&interpreter.RegexOptimization{Function: name, OverloadID: o.ID(), RegexIndex: 1, Factory: keep}))
+			options = append(options, cel.OptimizeRegex(&interpreter.RegexOptimization{Function: name, OverloadID: o.ID(), RegexIndex: 1, Factory: keep}),
+				cel.CostTrackerOptions(interpreter.OverloadCostTracker(o.ID(), repetitionCost)))
 		}
 	}
 	return options
@@ -132,7 +136,7 @@ func guardRegex(name string, run functions.FunctionOp) functions.FunctionOp {
 			if err != nil {
 				return types.WrapErr(err)
 			}
-			if r = (&regex{instructions: instructions(parsed)}); r.instructions > 2*maxPattern {
+			if r = (&regex{instructions: Instructions(parsed)}); r.instructions > 2*maxPattern {
 				return tooExpensive(name)
 			}
 			if r.compiled, err = regexp.Compile(string(pattern)); err != nil {
@@ -150,14 +154,34 @@ func guardRegex(name string, run functions.FunctionOp) functions.FunctionOp {
 	}
 }
 
-// instructions estimates the size of the compiled pattern, in which repetitions are written out.
-func instructions(r *syntax.Regexp) float64 {
+// repetitionCost is the cost of a match whose pattern has large repetitions, which CEL counts only as text.
+// It returns nil if CEL's own cost is higher.
+func repetitionCost(args []ref.Val, _ ref.Val) *uint64 {
+	const shortText, stepsPerCost, stepsPerByte = 64, maxRegexSteps / celconfig.PerCallLimit, 2
+	pattern, _ := args[1].(types.String)
+	if size(args[0]) <= shortText || len(pattern) > maxPattern || !strings.Contains(string(pattern), "{") {
+		return nil
+	}
+	parsed, err := syntax.Parse(string(pattern), syntax.Perl)
+	if err != nil {
+		return nil
+	}
+	n := Instructions(parsed)
+	steps := n * size(args[0])
+	if n <= stepsPerByte*size(pattern) || steps > maxRegexSteps { // the guard has refused the latter
+		return nil
+	}
+	return new(uint64(steps / stepsPerCost))
+}
+
+// Instructions estimates the size of the compiled pattern, in which repetitions are written out.
+func Instructions(r *syntax.Regexp) float64 {
 	if r.Op == syntax.OpLiteral {
 		return float64(len(r.Rune))
 	}
 	n := 1.0
 	for _, sub := range r.Sub {
-		n += instructions(sub)
+		n += Instructions(sub)
 	}
 	if r.Op == syntax.OpRepeat {
 		n *= float64(max(r.Min, r.Max, 1))
