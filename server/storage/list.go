@@ -82,20 +82,23 @@ func (s *Store) past(ctx context.Context, resource string, revision uint64) (sna
 	return past, err
 }
 
-// continued returns the state that the list's earlier pages show. When that is gone, the error offers to go on at the
-// newest one.
+// continued returns the state that the list's earlier pages show. When that is gone or too old, the error offers to
+// go on at the newest one.
 func (s *Store) continued(ctx context.Context, resource string, o ListOptions) (snapshot, fsm.Key, error) {
-	revision, from, err := decodeToken(o.Continue)
+	token, from, err := decodeToken(o.Continue)
 	switch {
 	case err != nil:
 		return nil, from, err
 	case o.ResourceVersion != "" && o.ResourceVersion != "0":
 		return nil, from, errBadOptions("specifying resource version is not allowed when using continue")
-	case revision == newest:
+	case token.Revision == newest:
 		v, err := s.present(ctx, "")
 		return v, from, err
 	}
-	at, err := s.past(ctx, resource, uint64(revision))
+	at, err := s.past(ctx, resource, uint64(token.Revision))
+	if err == nil && token.aged() && at.Revision() < s.state.View().Revision() {
+		err = &ExpiredError{}
+	}
 	var expired *ExpiredError
 	if errors.As(err, &expired) {
 		expired.Continue = encodeToken(newest, from)

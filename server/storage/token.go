@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"strings"
+	"time"
 
 	"github.com/holt-project/holt/fsm"
 )
@@ -15,12 +16,16 @@ type continueToken struct {
 	Revision int64 `json:"rv"`
 	// Start is the lowest key that can be on the page: the namespace, a slash, and a name or what comes behind one.
 	Start string `json:"start"`
+	// Issued is in Unix seconds. The tokens of older servers lack it.
+	Issued int64 `json:"issued,omitempty"`
 }
 
 const (
 	tokenVersion = "meta.k8s.io/v1"
 	// newest goes on with a list whose own revision is gone. The list is then not of one revision.
 	newest = -1
+	// tokenLifetime is how long a client may pause between two pages, as in Kubernetes.
+	tokenLifetime = 5 * time.Minute
 )
 
 // behind is the lowest key behind an object's.
@@ -31,13 +36,12 @@ func behind(k fsm.Key) fsm.Key {
 
 func encodeToken(revision int64, start fsm.Key) string {
 	// Strings and numbers: the encoding cannot fail. Names are UTF-8, because they are DNS names or path segments.
-	data, _ := json.Marshal(continueToken{tokenVersion, revision, start.Namespace + "/" + start.Name})
+	data, _ := json.Marshal(continueToken{tokenVersion, revision, start.Namespace + "/" + start.Name, time.Now().Unix()})
 	return base64.RawURLEncoding.EncodeToString(data)
 }
 
-// decodeToken returns the token's revision and where its page begins.
-func decodeToken(token string) (revision int64, start fsm.Key, err error) {
-	var t continueToken
+// decodeToken returns the token's content and where its page begins.
+func decodeToken(token string) (t continueToken, start fsm.Key, err error) {
 	data, err := base64.RawURLEncoding.DecodeString(token)
 	if err == nil {
 		err = json.Unmarshal(data, &t)
@@ -45,11 +49,15 @@ func decodeToken(token string) (revision int64, start fsm.Key, err error) {
 	namespace, name, ok := strings.Cut(t.Start, "/")
 	switch {
 	case err != nil || !ok || name == "":
-		return 0, start, errBadOptions("invalid continue token: continue key is not valid")
+		return t, start, errBadOptions("invalid continue token: continue key is not valid")
 	case t.Version != tokenVersion:
-		return 0, start, errBadOptions("invalid continue token: the version %q is not known", t.Version)
+		return t, start, errBadOptions("invalid continue token: the version %q is not known", t.Version)
 	case t.Revision == 0 || t.Revision < newest:
-		return 0, start, errBadOptions("invalid continue token: it has no resource version")
+		return t, start, errBadOptions("invalid continue token: it has no resource version")
 	}
-	return t.Revision, fsm.Key{Namespace: namespace, Name: name}, nil
+	return t, fsm.Key{Namespace: namespace, Name: name}, nil
+}
+
+func (t continueToken) aged() bool {
+	return t.Issued != 0 && time.Since(time.Unix(t.Issued, 0)) > tokenLifetime
 }
