@@ -28,6 +28,8 @@ type starter struct {
 	killer  *containerKiller
 	hooks   map[string]*hookRun  // postStart hooks that run, by the container's ID in the shim
 	retryAt map[string]time.Time // when a container that could not be configured is tried again
+	// failed has the error of each container whose last start failed.
+	failed map[string]*corev1.ContainerStateWaiting
 }
 
 // converge brings a living pod one step nearer to what is desired.
@@ -142,6 +144,10 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 			return forever, s.cleanUpContainer(ctx, f)
 		}
 		if wait := time.Until(f.Ended.FinishedAt.Add(f.Delay)); wait > 0 && f.Delay > 0 {
+			if cause := s.failed[c.Name]; cause != nil && wait > f.Delay/2 { // a kubelet also shows the cause first
+				f.Waiting = cause
+				return wait - f.Delay/2, nil
+			}
 			f.Waiting = waitFor("CrashLoopBackOff", fmt.Sprintf("back-off %s restarting failed container=%s pod=%s_%s(%s)",
 				f.Delay, c.Name, pod.Name, pod.Namespace, pod.UID))
 			s.state.event(c.Name, corev1.EventTypeWarning, "BackOff", fmt.Sprintf("Back-off restarting failed container %s in pod %s_%s(%s)",
@@ -149,6 +155,7 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 			return wait, nil
 		}
 	}
+	delete(s.failed, c.Name)
 	if wait := time.Until(s.retryAt[c.Name]); wait > 0 {
 		return wait, nil
 	}
@@ -297,6 +304,6 @@ func (s *starter) startFailed(c *corev1.Container, f *status.Container, err erro
 	s.state.recordExit(f, &corev1.ContainerStateTerminated{
 		ExitCode: 128, Reason: "StartError", Message: err.Error(), FinishedAt: status.Time(time.Now()),
 	})
-	f.Waiting = nil
+	f.Waiting, s.failed[c.Name] = nil, waitFor("RunContainerError", err.Error())
 	return s.state.save()
 }

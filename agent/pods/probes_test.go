@@ -11,6 +11,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/holt-project/holt/agent/pods"
 )
 
 // inside is a handler that runs a command in the container.
@@ -184,6 +186,24 @@ func TestAFailedHookEndsItsContainer(t *testing.T) {
 	})
 	if !n.api.hasEvent("FailedPostStartHook") || got.Status.ContainerStatuses[0].State.Terminated == nil {
 		t.Errorf("status %+v", got.Status)
+	}
+}
+
+func TestAFailedStartShowsItsCause(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, func(c *pods.Config) { c.Timing.Restart, c.Timing.RestartMax = time.Hour, time.Hour })
+	hooked := container("main", "sleep")
+	hooked.Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{Exec: inside("exit", "3")}}
+	for reason, pod := range map[string]*corev1.Pod{
+		"PostStartHookError": newPod("hook", hooked),
+		"RunContainerError":  newPod("command", corev1.Container{Name: "main", Image: testImage, Command: []string{"/no/such/command"}}),
+	} {
+		pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+		n.api.create(pod)
+		n.waitPod(pod.Name, reason, func(p *corev1.Pod) bool {
+			s := p.Status.ContainerStatuses
+			return len(s) == 1 && s[0].State.Waiting != nil && s[0].State.Waiting.Reason == reason
+		})
 	}
 }
 

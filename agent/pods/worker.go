@@ -58,7 +58,7 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 		probes: &probes{state: state, cluster: m.parts.Cluster, box: box, killer: killer,
 			running: map[probeKey]context.CancelFunc{}, results: map[probeKey]probe.State{}},
 		starter: &starter{m: m, state: state, box: box, volumes: volumes, killer: killer, puller: images,
-			hooks: map[string]*hookRun{}, retryAt: map[string]time.Time{}},
+			hooks: map[string]*hookRun{}, retryAt: map[string]time.Time{}, failed: map[string]*corev1.ContainerStateWaiting{}},
 		terminator: &terminator{m: m, state: state, box: box, killer: killer, writer: writer},
 	}
 }
