@@ -45,6 +45,8 @@ type Plan struct {
 	Changes []Change
 	// Again, unless zero, is when the key must be planned again although nothing changed.
 	Again time.Time
+	// Next are other keys that must be planned because of this plan.
+	Next []fsm.Key
 	// Refused, unless nil, plans what follows when an object was refused that this plan creates: by a quota, say. It is
 	// called with a view of after the changes and the first refusal, and must be pure as well.
 	Refused func(v fsm.View, err error) Plan

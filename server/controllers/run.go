@@ -143,6 +143,7 @@ func (l *loop) step(ctx context.Context) {
 	for k := range planned {
 		p := l.Plan(v, k, now)
 		l.timers.set(k, p.again(now))
+		l.mark(p.Next)
 		if plan := (Planned{k, p}); slow != nil && slow.MayWait(p.Changes) {
 			l.background.start(k, func() written { return l.write(ctx, []Planned{plan})[0] })
 		} else {

@@ -23,12 +23,15 @@ const (
 	budgets = pdb.Resource
 )
 
-// pass is the scheduler's only key: all pods that wait are placed by one plan.
+// pass is the key whose one plan places all pods that wait.
 var pass = []fsm.Key{{Resource: "scheduler", Name: "pass"}}
 
 // New returns the scheduler. What it remembers belongs to the loop that runs it.
-func New() controllers.Controller {
-	s := &scheduler{profiles: map[string]*Profile{}}
+func New() controllers.Controller { return NewWithWebhooks(func() bool { return false }) }
+
+// NewWithWebhooks is New for a cluster in which bindings may call a webhook, while slowBindings reports true.
+func NewWithWebhooks(slowBindings func() bool) controllers.Controller {
+	s := &scheduler{slowBindings: slowBindings, profiles: map[string]*Profile{}}
 	for _, p := range Profiles() {
 		s.profiles[p.Name] = &p
 	}
@@ -52,11 +55,15 @@ type scheduler struct {
 	changed  map[fsm.Key]bool  // since the last plan
 	happened event             // since pods were woken last
 	evicted  map[podKey]podKey // by the last plan: for whom each of the victims was to go
+
+	slowBindings func() bool
+	bindings     map[fsm.Key]*binding // by pod
 }
 
 // begin forgets everything: a sweep tells it again.
 func (s *scheduler) begin() {
 	s.cache, s.queue, s.changed, s.happened, s.evicted = nil, newQueue(), map[fsm.Key]bool{}, 0, map[podKey]podKey{}
+	s.bindings = map[fsm.Key]*binding{}
 }
 
 func (s *scheduler) note(_ fsm.View, o *fsm.Object) []fsm.Key {
@@ -66,7 +73,10 @@ func (s *scheduler) note(_ fsm.View, o *fsm.Object) []fsm.Key {
 
 // plan schedules the active pods of the queue. It reads changed objects, and the writes of the last plan, from the view
 // again: events only name the keys.
-func (s *scheduler) plan(v fsm.View, _ fsm.Key, now time.Time) controllers.Plan {
+func (s *scheduler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
+	if key.Resource == "pods" {
+		return s.planBinding(v, key, now)
+	}
 	r := &round{state: s, view: v, now: now, budgets: disruptionBudgets{view: v, now: now}, victims: map[podKey]bool{}}
 	r.catchUp()
 	s.queue.wake(s.happened, now)
@@ -141,6 +151,9 @@ func (r *round) read(k fsm.Key) event {
 	case volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes:
 		return storageChanged
 	}
+	if r.state.bindings[k] != nil { // the pod keeps its room until the binding has ended
+		return 0
+	}
 	r.enqueue(k)
 	return r.state.cache.setPod(r.view, k)
 }
@@ -184,19 +197,4 @@ func (r *round) try(w *waiting) {
 		w.attempts, w.failed = 0, time.Time{}
 	}
 	r.reportUnschedulable(pod, joinSentences(summary(len(r.state.cache.order), d.reasons), message), nodeName)
-}
-
-func (r *round) bind(w *waiting, on *node) {
-	pod := w.pod
-	bound := pod.DeepCopy()
-	bound.Spec.NodeName = on.obj.Name
-	r.plan.Bind(bound)
-	r.plan.Report("pods", pod, corev1.EventTypeNormal, "Scheduled", "Successfully assigned "+pod.Namespace+"/"+pod.Name+" to "+on.obj.Name)
-	k := keyOf(pod)
-	r.state.queue.drop(k)
-	r.clearNomination(k)
-	r.state.cache.add(bound, on)
-	r.state.happened |= podAdded
-	// If the write fails, the view says at the next plan that the pod still waits.
-	r.state.changed[fsm.Key{Resource: "pods", Namespace: pod.Namespace, Name: pod.Name}] = true
 }

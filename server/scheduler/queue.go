@@ -112,6 +112,13 @@ func (q *queue) park(w *waiting, wakes event, now time.Time) {
 	q.at(w, now.Add(longest))
 }
 
+// retry adds a pod whose binding was refused. It becomes active after its backoff.
+func (q *queue) retry(w *waiting, now time.Time) {
+	q.pods[keyOf(w.pod)] = w
+	q.park(w, 0, now)
+	q.backoff(w, now)
+}
+
 func (q *queue) at(w *waiting, t time.Time) {
 	w.ready = t
 	if q.first.IsZero() || t.Before(q.first) {

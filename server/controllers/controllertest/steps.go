@@ -78,6 +78,7 @@ func (l *Loop) Step() []controllers.Change {
 	var plans []controllers.Planned
 	for _, k := range l.due(now) {
 		p := l.Plan(v, k, now)
+		l.mark(p.Next)
 		if !p.Again.IsZero() {
 			l.again[k] = p.Again
 		}
