@@ -18,11 +18,12 @@ type aggregation struct {
 	servers *aggregator.Aggregator
 	// metrics reads their metrics for the autoscaler.
 	metrics *horizontalpodautoscaler.Fetcher
+	purger  *aggregator.Purger
 }
 
 func newAggregation(s *server) aggregation {
 	servers := aggregator.New(s.store, s.kinds, s.services, s.cfg.Log)
-	return aggregation{state{s.store, s.raft}, servers, horizontalpodautoscaler.NewFetcher(servers)}
+	return aggregation{state{s.store, s.raft}, servers, horizontalpodautoscaler.NewFetcher(servers), aggregator.NewPurger(servers)}
 }
 
 // catalog is the source of discovery and OpenAPI.

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -34,15 +35,21 @@ func metricsServer(t *testing.T, cl *client.Client) int32 {
 	if !roots.AppendCertsFromPEM([]byte(ca)) || ca == trust.Data["client-ca-file"] {
 		t.Fatalf("the front proxy has no CA of its own: %v", trust.Data)
 	}
+	var deleted atomic.Bool
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case metricsPath:
-			fmt.Fprintf(w, `{"resources": [{"name": "racks", "kind": "Rack"}], "user": %q}`, r.Header.Get("X-Remote-User"))
+			fmt.Fprintf(w, `{"resources": [{"name": "racks", "kind": "Rack", "namespaced": true, "verbs": ["list", "delete"]}], "user": %q}`,
+				r.Header.Get("X-Remote-User"))
 		case "/openapi/v3" + metricsPath:
 			fmt.Fprint(w, `{"openapi": "3.0.0", "info": {"title": "racks"}}`)
 		case metricsPath + "/racks":
 			body, _ := io.ReadAll(r.Body)
 			w.Write(body)
+		case metricsPath + "/namespaces/hall/racks":
+			fmt.Fprint(w, map[bool]string{false: `{"items": [{"metadata": {"name": "r1"}}]}`, true: `{}`}[deleted.Load()])
+		case metricsPath + "/namespaces/hall/racks/r1":
+			deleted.Store(r.Method == http.MethodDelete)
 		case metricsPath + "/racks/moved":
 			http.Redirect(w, r, "/version", http.StatusFound)
 		case metricsPath + "/racks/hanging":
@@ -119,6 +126,17 @@ func TestAPIServiceReplacesBuiltinMetrics(t *testing.T) {
 	hanging := client.Request{Method: http.MethodGet, Path: metricsPath + "/racks/hanging", Query: "timeout=200ms"}
 	if err := cl.Do(ctx, hanging, nil); !apierrors.IsTimeout(err) {
 		t.Errorf("a hanging request: %v", err)
+	}
+
+	const hall = "/api/v1/namespaces/hall" // goes although the API server of garbage.example.com is broken
+	must(cl.Create(ctx, corev1.SchemeGroupVersion.WithResource("namespaces"), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "hall"}}))
+	must(cl.Do(ctx, client.Request{Method: http.MethodDelete, Path: hall}, nil))
+	eventually(t, func() bool {
+		_, err := cl.Fetch(ctx, hall)
+		return apierrors.IsNotFound(err)
+	})
+	if left, err := cl.Fetch(ctx, metricsPath+"/namespaces/hall/racks"); string(left) != "{}" {
+		t.Errorf("the deleted namespace has %s, %v", left, err)
 	}
 
 	must(cl.Do(ctx, client.Request{Method: http.MethodDelete, Path: metrics}, nil))

@@ -74,6 +74,7 @@ func (s *server) lead(ctx context.Context) {
 	run(s.admission.Builtin(), nodehealth.New(agents, s.cfg.GossipPort, time.Now()), nodelifecycle.New(agents, s.cfg.UnreachableSeconds))
 	run(s.admission, s.controllers()...)
 	run(s.admission, serviceControllers(s.cfg)...)
+	wg.Go(func() { s.aggregation.purger.Run(ctx) })
 	wg.Go(func() { runMigrations(ctx, s) })
 	wg.Go(func() { s.keepEndpoints(ctx) })
 	wg.Go(func() { s.usage.Follow(ctx, s.store.View, autoscalers) })
@@ -85,7 +86,9 @@ func (s *server) controllers() []controllers.Controller {
 		nodeipam.New(s.cfg.clusterCIDRs()...),
 		noderole.New(),
 		podgc.New(podgc.Threshold),
-		scheduler.New(),
+		scheduler.NewWithWebhooks(func() bool {
+			return s.admission.Dynamic.MayCall(s.kinds.ByStore("pods"), admission.Create, "binding")
+		}),
 		deployment.New(),
 		replicaset.New(),
 		replicaset.NewReplicationControllers(),
@@ -101,7 +104,7 @@ func (s *server) controllers() []controllers.Controller {
 		endpointslice.New(),
 		endpoints.New(),
 		endpointslicemirroring.New(),
-		namespace.New(namespaced(s.kinds)),
+		namespace.New(namespaced(s.kinds), s.aggregation.purger),
 		garbage.New(s.kinds),
 		definitions.NewNaming(s.kinds),
 		definitions.NewFinalizer(),

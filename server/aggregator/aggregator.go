@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/url"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -106,7 +107,7 @@ func (a *Aggregator) Get(ctx context.Context, gv schema.GroupVersion, path, quer
 	if err != nil {
 		return nil, err
 	}
-	body, _, err := a.client.get(ctx, s, url.URL{Path: "/apis/" + gv.String() + "/" + path, RawQuery: query}, "")
+	body, _, err := a.client.do(ctx, http.MethodGet, s, url.URL{Path: "/apis/" + gv.String() + "/" + path, RawQuery: query}, "")
 	return body, err
 }
 

@@ -48,8 +48,8 @@ func (c *client) target(s *apiregistrationv1.APIService) (relay.Target, error) {
 	return relay.Target{URL: base, Transport: shared.Transport}, nil
 }
 
-// get reads JSON in the name of the cluster, and returns it with its ETag. The body is nil if etag is still current.
-func (c *client) get(ctx context.Context, s *apiregistrationv1.APIService, location url.URL, etag string) ([]byte, string, error) {
+// do sends a request in the name of the cluster, and returns JSON with its ETag. The body is nil if etag is still current.
+func (c *client) do(ctx context.Context, method string, s *apiregistrationv1.APIService, location url.URL, etag string) ([]byte, string, error) {
 	to, err := c.target(s)
 	if err != nil {
 		return nil, "", err
@@ -57,7 +57,7 @@ func (c *client) get(ctx context.Context, s *apiregistrationv1.APIService, locat
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	location.Scheme, location.Host = to.URL.Scheme, to.URL.Host
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, location.String(), nil)
+	r, err := http.NewRequestWithContext(ctx, method, location.String(), nil)
 	if err != nil {
 		return nil, "", err
 	}
@@ -76,7 +76,7 @@ func (c *client) get(ctx context.Context, s *apiregistrationv1.APIService, locat
 		return nil, "", err
 	case response.StatusCode == http.StatusNotModified && etag != "":
 		return nil, etag, nil
-	case response.StatusCode != http.StatusOK:
+	case response.StatusCode != http.StatusOK && response.StatusCode != http.StatusAccepted:
 		status := metav1.Status{Message: http.StatusText(response.StatusCode)}
 		_ = json.Unmarshal(body, &status) // another body leaves the default message
 		return nil, "", fmt.Errorf("%s answered %d: %.300s", location.Path, response.StatusCode, status.Message)

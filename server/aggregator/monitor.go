@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"time"
 
@@ -93,7 +94,7 @@ func (m *monitor) check(ctx context.Context) (available bool) {
 
 func (m *monitor) fetchResources(ctx context.Context) error {
 	path := "/apis/" + groupVersion(m.service).String()
-	body, _, err := m.client.get(ctx, m.service, url.URL{Path: path}, "")
+	body, _, err := m.client.do(ctx, http.MethodGet, m.service, url.URL{Path: path}, "")
 	if err != nil {
 		return err
 	}
@@ -107,7 +108,7 @@ func (m *monitor) fetchResources(ctx context.Context) error {
 
 // fetchOpenAPI returns the document that extract makes of a new body. It returns last if there is no valid new body.
 func (m *monitor) fetchOpenAPI(ctx context.Context, path string, last *document.Document, extract func([]byte) ([]byte, error)) *document.Document {
-	body, etag, err := m.client.get(ctx, m.service, url.URL{Path: path}, m.etags[path])
+	body, etag, err := m.client.do(ctx, http.MethodGet, m.service, url.URL{Path: path}, m.etags[path])
 	if err != nil {
 		m.log.Debug("an API server has no OpenAPI document", "apiservice", m.service.Name, "error", err)
 	}

@@ -18,6 +18,8 @@ import (
 // remaining is what is still in a namespace: how many objects of each resource, and how many each finalizer holds.
 type remaining struct {
 	resources, finalizers map[string]int
+	// remote says what other API servers still have.
+	remote error
 }
 
 func (r *remaining) add(o *fsm.Object) {
@@ -56,6 +58,9 @@ func (r remaining) conditions(namespace string) []corev1.NamespaceCondition {
 
 // failure says why not everything is being deleted yet: pods go before anything else does.
 func (r remaining) failure(namespace string) string {
+	if r.remote != nil {
+		return r.remote.Error()
+	}
 	if r.resources[qualified(pods)] == 0 {
 		return ""
 	}

@@ -15,10 +15,18 @@ const (
 	pods     = "pods"
 	// batch bounds how many objects one plan deletes.
 	batch = 500
+	// longestPause bounds the growing pause between two questions to other API servers.
+	longestPause = 30 * time.Second
 )
 
-// New returns the controller. resources are the names of all namespaced resources in the store.
-func New(resources []string) controllers.Controller {
+// Purger deletes the objects of other API servers.
+type Purger interface {
+	// Purge does not wait. It returns why the namespace is not empty yet, or nil.
+	Purge(fsm.View, *corev1.Namespace) error
+}
+
+// New returns the controller. resources are the names of all namespaced resources in the store. remote may be nil.
+func New(resources []string, remote Purger) controllers.Controller {
 	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{resource: controllers.Self}
 	for _, r := range resources {
 		watches[r] = terminating
@@ -27,7 +35,7 @@ func New(resources []string) controllers.Controller {
 		Name:    "namespace-controller",
 		Watches: watches,
 		Plan: func(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
-			return plan(v, key, now, resources)
+			return plan(v, key, now, resources, remote)
 		},
 	}
 }
@@ -41,7 +49,7 @@ func terminating(v fsm.View, o *fsm.Object) []fsm.Key {
 	return nil
 }
 
-func plan(v fsm.View, key fsm.Key, now time.Time, resources []string) controllers.Plan {
+func plan(v fsm.View, key fsm.Key, now time.Time, resources []string, remote Purger) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
 	if !ok || stored.Value.GetDeletionTimestamp() == nil {
@@ -49,8 +57,13 @@ func plan(v fsm.View, key fsm.Key, now time.Time, resources []string) controller
 	}
 	ns := stored.Value.(*corev1.Namespace)
 	left := deleteAll(v, &p, ns.Name, resources)
+	if remote != nil && left.resources[qualified(pods)] == 0 {
+		if left.remote = remote.Purge(v, ns); left.remote != nil {
+			p.At(now.Add(min(time.Second+now.Sub(ns.DeletionTimestamp.Time)/10, longestPause)))
+		}
+	}
 	switch {
-	case len(left.resources) == 0:
+	case len(left.resources) == 0 && left.remote == nil:
 		finalize(&p, ns)
 	case len(p.Changes) == 0:
 		explain(&p, ns, left, now)

@@ -20,7 +20,7 @@ func newCluster(t *testing.T) (*ct.Cluster, *ct.Loop) {
 			resources = append(resources, k.GroupResource().String())
 		}
 	}
-	return c, c.Loop(namespace.New(resources))
+	return c, c.Loop(namespace.New(resources, nil))
 }
 
 func config(name string) *corev1.ConfigMap {

@@ -1,0 +1,147 @@
+package aggregator
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
+
+	"github.com/holt-project/holt/fsm"
+)
+
+const (
+	purgeWorkers = 4
+	// purgeMemory is how long the result for a namespace is kept without a question about it.
+	purgeMemory = time.Minute
+)
+
+var errPurging = errors.New("other API servers are deleting their objects")
+
+// Purger deletes the objects that other API servers have in terminating namespaces. It skips servers that are not
+// available: their pods may have gone with the namespace, which would then stay for ever.
+type Purger struct {
+	servers *Aggregator
+	queue   chan *purge
+
+	mu     sync.Mutex
+	purges map[types.UID]*purge // guarded by mu, with their contents
+}
+
+type purge struct {
+	namespace string
+	asked     time.Time
+	queued    bool
+	err       error
+}
+
+// NewPurger returns a Purger, which works while it runs.
+func NewPurger(a *Aggregator) *Purger {
+	return &Purger{servers: a, queue: make(chan *purge, 256), purges: map[types.UID]*purge{}}
+}
+
+// Purge returns nil if the namespace is empty. Otherwise it starts another attempt and returns the last obstacle.
+func (p *Purger) Purge(v fsm.View, ns *corev1.Namespace) error {
+	if !slices.ContainsFunc(p.servers.remotes(v), reportedAvailable) {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	state := p.purges[ns.UID]
+	if state == nil {
+		for uid, old := range p.purges {
+			if time.Since(old.asked) > purgeMemory {
+				delete(p.purges, uid)
+			}
+		}
+		state = &purge{namespace: ns.Name, err: errPurging}
+		p.purges[ns.UID] = state
+	}
+	if state.asked = time.Now(); state.err != nil && !state.queued {
+		select {
+		case p.queue <- state:
+			state.queued = true
+		default:
+		}
+	}
+	return state.err
+}
+
+// Run works until ctx ends.
+func (p *Purger) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for range purgeWorkers {
+		wg.Go(func() {
+			for {
+				select {
+				case <-ctx.Done():
+					return
+				case state := <-p.queue:
+					err := p.empty(ctx, state.namespace)
+					p.mu.Lock()
+					state.queued, state.err = false, err
+					p.mu.Unlock()
+				}
+			}
+		})
+	}
+}
+
+// terminating guards each deletion, because the name may belong to a new namespace by now.
+func (p *Purger) terminating(namespace string) bool {
+	o, ok := p.servers.store.View().Get(fsm.Key{Resource: "namespaces", Name: namespace})
+	return ok && o.Value.GetDeletionTimestamp() != nil
+}
+
+func (p *Purger) empty(ctx context.Context, namespace string) error {
+	var errs []error
+	for _, s := range p.servers.remotes(p.servers.store.View()) {
+		if !reportedAvailable(s) {
+			continue
+		}
+		remote := p.servers.results.get(s.UID).remote
+		if !remote.Available {
+			errs = append(errs, fmt.Errorf("APIService %s has not listed its resources yet", s.Name))
+			continue
+		}
+		for _, r := range remote.Resources {
+			if r.Namespaced && !strings.Contains(r.Name, "/") && slices.Contains(r.Verbs, "list") && slices.Contains(r.Verbs, "delete") {
+				errs = append(errs, p.deleteAll(ctx, s, namespace, r.Name))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// deleteAll deletes one page of a resource, and returns nil if that page was empty.
+func (p *Purger) deleteAll(ctx context.Context, s *apiregistrationv1.APIService, namespace, resource string) error {
+	path := "/apis/" + groupVersion(s).String() + "/namespaces/" + namespace + "/" + resource
+	var list metav1.PartialObjectMetadataList
+	body, _, err := p.servers.client.do(ctx, http.MethodGet, s, url.URL{Path: path, RawQuery: "limit=200"}, "")
+	if err == nil {
+		err = json.Unmarshal(body, &list)
+	}
+	for _, item := range list.Items {
+		if err == nil && item.DeletionTimestamp == nil && p.terminating(namespace) {
+			_, _, err = p.servers.client.do(ctx, http.MethodDelete, s, url.URL{Path: path + "/" + item.Name}, "")
+		}
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("APIService %s: %w", s.Name, err)
+	case len(list.Items) > 0:
+		return fmt.Errorf("%s.%s has objects left, such as %s", resource, s.Spec.Group, list.Items[0].Name)
+	}
+	return nil
+}
