@@ -18,7 +18,7 @@ func newServer() *cobra.Command {
 	var n nodeFlags
 	var agentConfig string
 	var balancers balancerFlags
-	var withAgent bool
+	var withAgent, sites bool
 	cmd := &cobra.Command{
 		Use:   "server",
 		Short: "Run a server: a member of the cluster's Raft group that serves the API",
@@ -40,7 +40,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 				return err
 			}
 			c.Join, c.GossipPort, c.Log, c.Ready = n.join, n.gossipPort, n.logger(cmd), notifyReady
-			c.Version = version
+			c.Version, c.NoSites = version, !sites
 			if err := balancers.apply(&c); err != nil {
 				return err
 			}
@@ -61,6 +61,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	n.add(cmd, "bind", "address at which clients and other nodes reach this server")
 	f := cmd.Flags()
 	f.BoolVar(&withAgent, "agent", false, "run an agent too, with the server's name and address")
+	f.BoolVar(&sites, "sites", true, "serve Ingresses and Gateways on the nodes; the same on all servers")
 	f.StringVar(&agentConfig, "agent-config", "", "YAML file whose keys are flags of holt agent, for the agent of --agent")
 	f.TextVar(&c.VirtualIP, "virtual-ip", netip.Addr{}, "unused `address` in the servers' network at which a live server always answers")
 	f.StringSliceVar(&c.TLSSANs, "tls-san", nil, "further DNS names or addresses under which clients reach the API")

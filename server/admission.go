@@ -48,6 +48,7 @@ func newAdmission(s *server, authz *auth.Authorizer) (admission.Chain, error) {
 			admission.ClaimResize(),
 			admission.ServiceCIDRs(s.cfg.clusterCIDRs(), s.cfg.Bind),
 			admission.LoadBalancerRanges(s.cfg.clusterCIDRs()),
+			admission.Sites(),
 			rbac.Guard(authz),
 		},
 		Dynamic: dynamic.New(dynamic.Config{Kinds: s.kinds, View: s.store.View, Clients: s.services, Authz: authz, Fields: s.fields, Log: s.cfg.Log}),

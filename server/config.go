@@ -64,6 +64,9 @@ type Config struct {
 	DeadServerAfter time.Duration
 	MinVoters       int
 
+	// NoSites turns the built-in Ingresses, Gateways and ACME off. The servers should agree on it.
+	NoSites bool
+
 	// AuditLog is where requests are recorded; without a path they are not. AuditPolicyFile says which and how much;
 	// without it all are recorded, without their content.
 	AuditPolicyFile string

@@ -73,6 +73,7 @@ func (s *server) lead(ctx context.Context) {
 	// A lost node may be the node of a webhook. So the loops that handle lost nodes pass no webhook and no policy.
 	run(s.admission.Builtin(), nodehealth.New(agents, s.cfg.GossipPort, time.Now()), nodelifecycle.New(agents, s.cfg.UnreachableSeconds))
 	run(s.admission, s.controllers()...)
+	run(s.admission, siteControllers(s)...)
 	run(s.admission, serviceControllers(s.cfg)...)
 	wg.Go(func() { s.aggregation.purger.Run(ctx) })
 	wg.Go(func() { runMigrations(ctx, s) })

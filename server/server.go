@@ -23,6 +23,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/memory"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/routing/feed"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/api/discovery"
@@ -39,6 +40,7 @@ import (
 	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/metrics"
 	"github.com/holt-project/holt/server/serviceclient"
+	"github.com/holt-project/holt/server/sitefeed"
 	"github.com/holt-project/holt/server/storage"
 	"github.com/holt-project/holt/server/usage"
 )
@@ -76,6 +78,7 @@ type server struct {
 	services    *serviceclient.Pool
 	aggregation aggregation
 	// usage gathers the CPU and memory use of nodes and pods.
+	sites *sitefeed.Feed
 	usage *usage.Gatherer
 	// identity holds the current certificate. client dials servers with it, and peer dials servers and agents.
 	identity     *pki.Holder
@@ -163,6 +166,7 @@ func (s *server) open() error {
 	s.agents = &agents{transport: transport(s.peer)}
 	s.services = serviceclient.New(s.store.View, s.agents)
 	s.aggregation = newAggregation(s)
+	s.sites = sitefeed.New(s.store, s.raft.Linearize, siteSources(s), s.cfg.Log)
 	s.usage = usage.New(s.agents, s.cfg.Log)
 	return nil
 }
@@ -205,6 +209,7 @@ func (s *server) serve(ctx context.Context) error {
 	wg.Go(func() { s.keyring.Run(running) })
 	wg.Go(func() { s.aggregation.servers.Run(running) })
 	wg.Go(func() { s.aggregation.metrics.Run(running) })
+	wg.Go(func() { s.sites.Run(running) })
 	wg.Go(func() { retireKinds(running) })
 	wg.Go(func() { memory.New().Run(running) })
 	wg.Go(func() {
@@ -263,6 +268,7 @@ func (s *server) handler() (http.Handler, error) {
 		Kinds: s.kinds, Store: storage.New(s.store, timed{replicated{s.raft}, s.observability.metrics}, 0), Leadership: s.raft,
 		Auth: auth.Requests{Tokens: bearers}, Authz: authz,
 		Discovery: discovery.New(s.kinds, s.aggregation.catalog), OpenAPI: docs, Aggregator: s.aggregation.servers,
+		Streams:   map[string]func(http.ResponseWriter, *http.Request, auth.User){feed.Path: siteStream(s.sites)},
 		Extra:     extra,
 		Answers:   answers,
 		Admission: s.admission,

@@ -253,6 +253,7 @@ var controllerSiblings = map[string][]string{
 	"server/controllers/controllertest":          {"server/controllers/writer"}, // the harness of all their tests
 	"server/controllers/deployment":              {"server/controllers/podutil"},
 	"server/controllers/endpointslice":           {"server/controllers/podutil"},
+	"server/controllers/ingress":                 {"server/controllers/portclaim"},
 	"server/controllers/cronjob":                 {"server/controllers/jobutil"},
 	"server/controllers/job":                     {"server/controllers/jobutil", "server/controllers/podutil"},
 	"server/controllers/nodelifecycle":           {"server/controllers/podutil"},

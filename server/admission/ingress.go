@@ -4,6 +4,9 @@ import (
 	"context"
 
 	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/server/sitefeed"
 )
 
 const (
@@ -13,7 +16,7 @@ const (
 )
 
 // DefaultIngressClass returns the step that gives a new Ingress which names no class the cluster's default one, if there
-// is any: of several the newest.
+// is any: of several the newest. The built-in class yields to every other default.
 func DefaultIngressClass() Step {
 	return func(_ context.Context, a *Attributes) error {
 		in, ok := a.Object.(*networkingv1.Ingress)
@@ -24,6 +27,14 @@ func DefaultIngressClass() Step {
 			return nil
 		}
 		class, ok := newest[*networkingv1.IngressClass](a, ingressClasses, networkingv1.AnnotationIsDefaultIngressClass)
+		if ok && class.Name == ingress.Class {
+			for _, other := range sitefeed.IngressClasses(a.View) {
+				if ingress.IsDefault(other) && other.Name != ingress.Class &&
+					(class.Name == ingress.Class || other.CreationTimestamp.After(class.CreationTimestamp.Time)) {
+					class = other
+				}
+			}
+		}
 		if ok {
 			name := class.Name
 			in.Spec.IngressClassName = &name

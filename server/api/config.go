@@ -58,6 +58,8 @@ type Config struct {
 	// Extra are handlers by path prefix ("/holt/v1/"). They run after authentication, and after authorization of
 	// their path as a non-resource URL, and bound the bodies that they read.
 	Extra map[string]http.Handler
+	// Streams are like Extra, for answers without an end, by their exact path. They count as watches of the user.
+	Streams map[string]func(http.ResponseWriter, *http.Request, auth.User)
 	// Answers serve the ReviewOnly kinds and subresources, by the type of the body.
 	Answers map[schema.GroupVersionKind]Answer
 	// Measures return the objects of the Computed kinds.

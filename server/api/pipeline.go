@@ -45,7 +45,9 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 		s.out.fail(x, r, err)
 		return
 	}
-	x.is(s.cfg.Meter.Series(traffic(r, info, s.cfg.Kinds.ByResource(info.gvr()))))
+	t := traffic(r, info, s.cfg.Kinds.ByResource(info.gvr()))
+	t.LongRunning = t.LongRunning || s.cfg.Streams[info.Path] != nil
+	x.is(s.cfg.Meter.Series(t))
 	attributes := info.attributes(user)
 	s.audited(x, r, attributes, forwarded)
 	user, err = s.permitted(x, r, attributes, forwarded)
@@ -56,6 +58,10 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 	s.log.Debug("request", "id", x.id, "user", user.Name, "verb", info.Verb, "path", info.Path)
 	if s.front.takes(info) {
 		s.proxy(x, &request{http: r, info: info, user: user, query: r.URL.Query(), id: x.id})
+		return
+	}
+	if stream := s.cfg.Streams[info.Path]; stream != nil {
+		s.streaming(x, &request{http: r, user: user}, func() { stream(x, r, user) })
 		return
 	}
 	if !info.ResourceRequest {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/routing/feed"
 )
 
 // Rules decide about everything that the Authorizer has no opinion of its own about.
@@ -30,6 +31,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, ""
 	case !a.ResourceRequest && a.Path == "/holt/v1/renew" && a.Verb == "post" && a.User.In(NodesGroup):
 		return true, ""
+	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
+		return true, "" // the feed is empty for a node that serves no sites
 	case !a.ResourceRequest && strings.HasPrefix(a.Path, ownPaths):
 		return false, "only administrators and servers may"
 	case a.User.Name == Anonymous, a.User.In(UnauthenticatedGroup): // no rule opens anything to who has no identity

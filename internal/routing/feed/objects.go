@@ -1,0 +1,77 @@
+package feed
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"maps"
+	"slices"
+)
+
+// Objects is an agent's copy of the feed. The zero value is empty.
+type Objects struct {
+	resources map[string]map[objectName]*object
+}
+
+type objectName struct{ namespace, name string }
+
+// object holds the JSON until the first read, and the decoded value from then on.
+type object struct {
+	sum   [sha256.Size]byte
+	raw   []byte
+	value any
+}
+
+// Apply takes a batch in. An object that has not changed keeps its decoded value.
+func (o *Objects) Apply(b Batch) {
+	old := o.resources
+	if b.Replace || old == nil {
+		o.resources = map[string]map[objectName]*object{}
+	}
+	for _, l := range b.Changes {
+		name := objectName{l.Namespace, l.Name}
+		if len(l.Object) == 0 {
+			delete(o.resources[l.Resource], name)
+			continue
+		}
+		if o.resources[l.Resource] == nil {
+			o.resources[l.Resource] = map[objectName]*object{}
+		}
+		next := old[l.Resource][name]
+		if sum := sha256.Sum256(l.Object); next == nil || next.sum != sum {
+			next = &object{sum: sum, raw: l.Object}
+		}
+		o.resources[l.Resource][name] = next
+	}
+}
+
+// Get returns one object, or nil if it is missing or does not fit T. All reads of a resource must use the same T.
+// The pointer stays the same until the object changes. The caller must not change the object.
+func Get[T any](o *Objects, resource, namespace, name string) *T {
+	obj := o.resources[resource][objectName{namespace, name}]
+	if obj == nil {
+		return nil
+	}
+	if obj.raw != nil {
+		if value := new(T); json.Unmarshal(obj.raw, value) == nil {
+			obj.value = value
+		}
+		obj.raw = nil
+	}
+	value, _ := obj.value.(*T)
+	return value
+}
+
+// List returns a resource's objects as Get does, sorted by namespace and name.
+func List[T any](o *Objects, resource string) []*T {
+	names := slices.SortedFunc(maps.Keys(o.resources[resource]), func(a, b objectName) int {
+		return cmp.Or(cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.name, b.name))
+	})
+	all := make([]*T, 0, len(names))
+	for _, n := range names {
+		if value := Get[T](o, resource, n.namespace, n.name); value != nil {
+			all = append(all, value)
+		}
+	}
+	return all
+}

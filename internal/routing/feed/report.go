@@ -1,0 +1,40 @@
+package feed
+
+import (
+	"encoding/json"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// ReportAnnotation holds a Node's Report as JSON. A node without sites does not have it.
+const ReportAnnotation = "holt.dev/sites"
+
+// Report tells which ports of a node's addresses serve sites.
+type Report struct {
+	// Ports are open, and sorted.
+	Ports []uint16 `json:"ports,omitempty"`
+	// Blocked has the reason for each port that is wanted and not open.
+	Blocked map[uint16]string `json:"blocked,omitempty"`
+	// OwnAddresses is set if the node has listeners for addresses of Gateways.
+	OwnAddresses bool `json:"ownAddresses,omitempty"`
+	// Leaving is set by an agent that is about to stop.
+	Leaving bool `json:"leaving,omitempty"`
+}
+
+// ReportOf returns the node's report. A missing or malformed report is empty.
+func ReportOf(n *corev1.Node) Report {
+	var r Report
+	if text, ok := n.Annotations[ReportAnnotation]; !ok || json.Unmarshal([]byte(text), &r) != nil {
+		return Report{}
+	}
+	return r
+}
+
+// String returns the annotation's value, which is empty for an empty report.
+func (r Report) String() string {
+	if len(r.Ports)+len(r.Blocked) == 0 && !r.OwnAddresses {
+		return ""
+	}
+	text, _ := json.Marshal(r) // numbers and strings always encode
+	return string(text)
+}

@@ -1,0 +1,131 @@
+package ingress
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const nginxPrefix = "nginx.ingress.kubernetes.io/"
+
+// The reasons of problems.
+const (
+	AnnotationIgnored = "AnnotationIgnored"
+	RoutesClosed      = "RoutesClosed"
+	HostTaken         = "HostTaken"
+	PathNotServed     = "PathNotServed"
+)
+
+// Problem is a part of an Ingress that is not served as it is written.
+type Problem struct{ Reason, Message string }
+
+var (
+	// controllerDomains end the prefixes of annotations that are meant for an ingress controller.
+	controllerDomains = []string{"ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "haproxy-ingress.github.io", "konghq.com"}
+	// accessWords occur in the names of annotations that can restrict access.
+	accessWords = []string{"auth", "jwt", "whitelist", "allowlist", "allow-list", "blacklist", "deny", "source-range", "inbound-cidrs",
+		"snippet", "modsecurity", "owasp", "waf", "middlewares", "tls.options", "plugins"}
+	// harmless have such a word, and ignoring them lets nobody in.
+	harmless = []string{"auth-cache-", "auth-keepalive", "auth-always-set-cookie", "auth-tls-error-page", "limit-", "modsecurity-transaction-id"}
+	// needless tune buffers and pools that Holt does not have.
+	needless = []string{"proxy-buffering", "proxy-request-buffering", "proxy-buffer-size", "proxy-buffers-number", "proxy-busy-buffers-size",
+		"proxy-max-temp-file-size", "client-body-buffer-size", "proxy-http-version", "service-upstream", "affinity-mode",
+		"session-cookie-change-on-failure", "proxy-ssl-server-name"}
+)
+
+// annotations reads one Ingress's annotations, and remembers which it has read. Names without a prefix are ingress-nginx's.
+type annotations struct {
+	values   map[string]string
+	read     []string
+	problems []Problem
+	closed   bool
+}
+
+func fullName(name string) string {
+	if strings.Contains(name, "/") {
+		return name
+	}
+	return nginxPrefix + name
+}
+
+func (a *annotations) text(name string) string {
+	if len(a.values) == 0 {
+		return ""
+	}
+	value, ok := a.values[fullName(name)]
+	if ok {
+		a.read = append(a.read, fullName(name))
+	}
+	return strings.TrimSpace(value)
+}
+
+func (a *annotations) boolean(name string, fallback bool) bool {
+	value, err := strconv.ParseBool(cmp.Or(a.text(name), strconv.FormatBool(fallback)))
+	if err != nil {
+		a.ignore(name, `write "true" or "false"`)
+		return fallback
+	}
+	return value
+}
+
+func (a *annotations) number(name string, fallback, least, most int) int {
+	text := a.text(name)
+	if text == "" {
+		return fallback
+	}
+	value, err := strconv.Atoi(text)
+	if err != nil || value < least || value > most {
+		a.ignore(name, fmt.Sprintf("write a number from %d to %d", least, most))
+		return fallback
+	}
+	return value
+}
+
+func (a *annotations) seconds(name string, fallback int) time.Duration {
+	return time.Duration(a.number(name, fallback, 0, 1<<31-1)) * time.Second
+}
+
+// size reads bytes as nginx does: 512, 8k, 50m, 1g.
+func (a *annotations) size(name string) int64 {
+	text, shift := strings.ToLower(cmp.Or(a.text(name), "0")), 0
+	if i := strings.IndexByte("kmg", text[len(text)-1]); i >= 0 {
+		text, shift = text[:len(text)-1], 10*(i+1)
+	}
+	value, err := strconv.ParseUint(text, 10, 63-shift)
+	if err != nil {
+		a.ignore(name, "write a size such as 50m")
+		return 0
+	}
+	return int64(value) << shift
+}
+
+func (a *annotations) ignore(name, advice string) {
+	a.problems = append(a.problems, Problem{AnnotationIgnored, fmt.Sprintf("the annotation %s is ignored: %s", fullName(name), advice)})
+}
+
+// refuse closes the Ingress's routes.
+func (a *annotations) refuse(name, advice string) {
+	a.closed = true
+	a.problems = append(a.problems, Problem{RoutesClosed,
+		fmt.Sprintf("all paths answer 503, because the annotation %s may restrict access: %s", fullName(name), advice)})
+}
+
+// reportUnread names the annotations for ingress controllers that nothing has read.
+func (a *annotations) reportUnread() {
+	for _, key := range slices.Sorted(maps.Keys(a.values)) {
+		domain, name, _ := strings.Cut(key, "/")
+		has := func(word string) bool { return strings.Contains(strings.ToLower(name), word) }
+		switch value := strings.TrimSpace(a.values[key]); {
+		case name == "", slices.Contains(a.read, key), slices.Contains(needless, name):
+		case !slices.ContainsFunc(controllerDomains, func(d string) bool { return strings.HasSuffix(domain, d) }):
+		case value != "" && value != "false" && slices.ContainsFunc(accessWords, has) && !slices.ContainsFunc(harmless, has):
+			a.refuse(key, "Holt does not understand it, so replace or remove it")
+		default:
+			a.ignore(key, "Holt does not understand it")
+		}
+	}
+}

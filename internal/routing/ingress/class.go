@@ -1,0 +1,63 @@
+package ingress
+
+import (
+	"cmp"
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+)
+
+const (
+	// Class is the name of the built-in IngressClass.
+	Class = "holt"
+	// Controller is spec.controller of every class whose Ingresses Holt serves.
+	Controller = "holt.dev/ingress"
+
+	// Resource and ClassResource are the names in the store and in the feed.
+	Resource      = "ingresses.networking.k8s.io"
+	ClassResource = "ingressclasses.networking.k8s.io"
+
+	// HTTPPort and HTTPSPort are where Ingresses are served.
+	HTTPPort  uint16 = 80
+	HTTPSPort uint16 = 443
+
+	classAnnotation = "kubernetes.io/ingress.class"
+)
+
+// ClassOf returns the class that an Ingress names, or "".
+func ClassOf(in *networkingv1.Ingress) string {
+	if in.Spec.IngressClassName != nil {
+		return *in.Spec.IngressClassName
+	}
+	return in.Annotations[classAnnotation]
+}
+
+// IsDefault reports whether the class is marked as the default.
+func IsDefault(c *networkingv1.IngressClass) bool {
+	return c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
+}
+
+// Classes are all classes of a cluster.
+type Classes []*networkingv1.IngressClass
+
+// Serves reports whether Holt serves the Ingress. An Ingress without a class is Holt's if the default classes are.
+func (all Classes) Serves(in *networkingv1.Ingress) bool {
+	name, found := ClassOf(in), false
+	for _, c := range all {
+		if c.Name == name || name == "" && IsDefault(c) {
+			if c.Spec.Controller != Controller {
+				return false
+			}
+			found = true
+		}
+	}
+	return found
+}
+
+// byAge returns a sorted copy, the oldest first. Names decide within one second.
+func byAge(all []*networkingv1.Ingress) []*networkingv1.Ingress {
+	return slices.SortedFunc(slices.Values(all), func(a, b *networkingv1.Ingress) int {
+		return cmp.Or(cmp.Compare(a.CreationTimestamp.Unix(), b.CreationTimestamp.Unix()),
+			cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
+}

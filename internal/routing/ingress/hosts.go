@@ -1,0 +1,116 @@
+package ingress
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+)
+
+// ShareAnnotation lists the other namespaces that may use an Ingress's hosts, or is "*" for all.
+const ShareAnnotation = "holt.dev/share-hosts"
+
+// Claim is the wish of an Ingress or a Gateway for a host.
+type Claim struct {
+	Host                  string
+	Kind, Namespace, Name string
+	Since                 time.Time
+	// Shared is the value of the object's ShareAnnotation.
+	Shared string
+}
+
+func (c *Claim) String() string { return c.Kind + " " + c.Namespace + "/" + c.Name }
+
+// Claims maps each host to its oldest valid claim. A wildcard also claims the hosts that it covers.
+type Claims map[string]*Claim
+
+// ClaimsOf gives each host of the Ingresses and of the other claims to a namespace.
+func ClaimsOf(ingresses []*networkingv1.Ingress, others ...Claim) Claims {
+	all := slices.Clone(others)
+	for _, in := range ingresses {
+		for _, host := range Hosts(in) {
+			all = append(all, Claim{host, "Ingress", in.Namespace, in.Name, in.CreationTimestamp.Time, in.Annotations[ShareAnnotation]})
+		}
+	}
+	slices.SortFunc(all, func(a, b Claim) int {
+		return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), cmp.Compare(a.Namespace, b.Namespace),
+			cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Host, b.Host))
+	})
+	c := make(Claims, len(all))
+	for i, claim := range all {
+		if c[claim.Host] == nil && c.Conflict(claim.Namespace, claim.Host) == nil {
+			c[claim.Host] = &all[i]
+		}
+	}
+	return c
+}
+
+// Conflict returns the claim that keeps the namespace from using the host, or nil.
+func (c Claims) Conflict(namespace, host string) *Claim {
+	first := c[host]
+	if first == nil {
+		first = c[wildcardOf(host)]
+	}
+	if first == nil || first.Namespace == namespace {
+		return nil
+	}
+	if shared := list(first.Shared); slices.Contains(shared, "*") || slices.Contains(shared, namespace) {
+		return nil
+	}
+	return first
+}
+
+// Hosts returns the hosts that an Ingress claims, sorted. A wildcard under spec.tls claims nothing, because many
+// namespaces may hold copies of one wildcard certificate.
+func Hosts(in *networkingv1.Ingress) []string {
+	var hosts []string
+	for _, rule := range in.Spec.Rules {
+		if rule.Host != "" {
+			hosts = append(hosts, rule.Host)
+		}
+	}
+	for _, entry := range in.Spec.TLS {
+		for _, host := range entry.Hosts {
+			if isExact(host) {
+				hosts = append(hosts, host)
+			}
+		}
+	}
+	hosts = slices.AppendSeq(slices.AppendSeq(hosts, maps.Keys(aliases(in))), maps.Keys(wwwRedirects(in)))
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// wildcardOf returns the wildcard that covers a host. In an Ingress it stands for exactly one label.
+func wildcardOf(host string) string {
+	_, domain, _ := strings.Cut(host, ".")
+	return "*." + domain
+}
+
+// TLS is one entry of spec.tls, without the hosts of other namespaces.
+type TLS struct {
+	Ingress *networkingv1.Ingress
+	Secret  string
+	Hosts   []string
+}
+
+// TLSOf returns the entries that name a Secret and a host, those of the oldest Ingress first.
+func TLSOf(all []*networkingv1.Ingress) []TLS {
+	claims := ClaimsOf(all)
+	var entries []TLS
+	for _, in := range byAge(all) {
+		for _, entry := range in.Spec.TLS {
+			hosts := slices.DeleteFunc(slices.Clone(entry.Hosts), func(host string) bool { return claims.Conflict(in.Namespace, host) != nil })
+			if entry.SecretName != "" && len(hosts) > 0 {
+				entries = append(entries, TLS{in, entry.SecretName, hosts})
+			}
+		}
+	}
+	return entries
+}
+
+// list splits a value at commas and white space.
+func list(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }

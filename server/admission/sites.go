@@ -1,0 +1,73 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/server/sitefeed"
+)
+
+// Sites returns the step that checks the cluster's settings for sites, and Holt's own Ingresses.
+func Sites() Step {
+	return func(_ context.Context, a *Attributes) error {
+		var err error
+		switch obj := a.Object.(type) {
+		case *corev1.ConfigMap:
+			if obj.Namespace == feed.SettingsNamespace && obj.Name == feed.SettingsName {
+				err = checkSiteSettings(a, obj)
+			}
+		case *networkingv1.Ingress:
+			err = checkIngress(a, obj) // also for the status, whose writes can change annotations
+		}
+		if err != nil {
+			return apierrors.NewForbidden(a.Kind.GroupResource(), name(a), err)
+		}
+		return nil
+	}
+}
+
+func checkSiteSettings(a *Attributes, c *corev1.ConfigMap) error {
+	s, err := feed.ParseSettings(c)
+	requirements, _ := s.Nodes.Requirements()
+	for _, r := range requirements {
+		if nodeMayLabel(r.Key()) {
+			a.Warn("node-selector: a node can set its own label " + r.Key() + ", and then gets the sites' private keys: " +
+				"select by a label such as node-role.kubernetes.io/edge")
+		}
+	}
+	return err
+}
+
+// checkIngress warns of an Ingress's problems. It refuses a write that would take a host from another namespace, as an
+// old Ingress could do by adding the host.
+func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
+	classes := sitefeed.IngressClasses(a.View)
+	if !classes.Serves(in) {
+		return nil
+	}
+	if a.Subresource == "" {
+		for _, p := range ingress.Check(in, sitefeed.CAs(a.View)) {
+			a.Warn(p.Message)
+		}
+	}
+	if old, ok := a.Old.(*networkingv1.Ingress); ok && classes.Serves(old) && slices.Equal(ingress.Hosts(old), ingress.Hosts(in)) {
+		return nil
+	}
+	all := sitefeed.Ingresses(a.View)
+	before := ingress.ClaimsOf(all)
+	others := slices.DeleteFunc(all, func(o *networkingv1.Ingress) bool { return o.Namespace == in.Namespace && o.Name == in.Name })
+	after := ingress.ClaimsOf(append(others, in))
+	for host, holder := range before {
+		if c := after.Conflict(holder.Namespace, host); c != nil && c.Namespace == in.Namespace && c.Name == in.Name {
+			return fmt.Errorf("it would take the host %s from the %s: choose another host", host, holder)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,25 @@
+package ingress
+
+import (
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/server/controllers/portclaim"
+	"github.com/holt-project/holt/server/sitefeed"
+)
+
+// Claims tells load balancers since when Ingresses want their two ports.
+func Claims() portclaim.Sites {
+	return portclaim.Sites{Resources: []string{ingress.Resource, ingress.ClassResource}, Oldest: oldestClaim}
+}
+
+func oldestClaim(v fsm.View, port int32) (oldest portclaim.Claim, found bool) {
+	if port != int32(ingress.HTTPPort) && port != int32(ingress.HTTPSPort) {
+		return oldest, false
+	}
+	for _, in := range sitefeed.Ingresses(v) {
+		if !found || in.CreationTimestamp.Time.Before(oldest.Since) {
+			oldest, found = portclaim.Claim{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name, Since: in.CreationTimestamp.Time}, true
+		}
+	}
+	return oldest, found
+}

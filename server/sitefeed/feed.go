@@ -1,0 +1,156 @@
+package sitefeed
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/holt-project/holt/fsm"
+)
+
+// minPause is the least time between two updates, so that a burst of changes becomes few batches.
+const minPause = 2 * time.Millisecond
+
+// Source chooses objects for the nodes that serve sites.
+type Source struct {
+	// Resources are what Select reads. It runs again when one of them changes.
+	Resources []string
+	// Select is pure. An added key is followed whatever its resource is, also if its object does not exist yet.
+	Select func(v fsm.View, add func(fsm.Key))
+}
+
+// Feed follows the store and streams the selected objects.
+type Feed struct {
+	store     *fsm.Store
+	linearize func(context.Context) error
+	log       *slog.Logger
+	current   atomic.Pointer[state]
+	refresh   chan chan struct{} // asks Run for an update, after which Run closes the channel
+
+	// Only Run uses these.
+	sources []Source
+	keys    [][]fsm.Key          // of each source
+	stamps  map[string]fsm.Stamp // of each resource that the current state depends on
+}
+
+// New makes a feed. linearize returns once the store has all committed writes.
+func New(store *fsm.Store, linearize func(context.Context) error, sources []Source, log *slog.Logger) *Feed {
+	f := &Feed{store: store, linearize: linearize, log: log, sources: sources, keys: make([][]fsm.Key, len(sources)),
+		refresh: make(chan chan struct{})}
+	f.current.Store(&state{objects: &objectSet{}, replaced: make(chan struct{})})
+	return f
+}
+
+// Run keeps the feed current until ctx ends. It takes at most half a processor.
+func (f *Feed) Run(ctx context.Context) {
+	var asked chan struct{}
+	for ctx.Err() == nil {
+		began, v := time.Now(), f.store.View()
+		worked := f.update(v)
+		if asked != nil {
+			close(asked)
+		}
+		if worked {
+			select {
+			case <-time.After(max(minPause, time.Since(began))):
+			case <-ctx.Done():
+			}
+		}
+		asked = f.wait(ctx, v.Revision())
+	}
+}
+
+// wait returns after a change, or with the channel of a stream that asks for an update.
+func (f *Feed) wait(ctx context.Context, revision uint64) (asked chan struct{}) {
+	ctx, cancel := context.WithCancel(ctx)
+	changed := make(chan struct{})
+	go func() {
+		defer close(changed)
+		_ = f.store.WaitChange(ctx, revision, slices.Collect(maps.Keys(f.stamps))...) // Run checks its context
+	}()
+	select {
+	case asked = <-f.refresh:
+	case <-changed:
+	}
+	cancel()
+	<-changed
+	return asked
+}
+
+// update publishes the state of v. It reports false if no resource of the feed has changed.
+func (f *Feed) update(v fsm.View) bool {
+	stamps := map[string]fsm.Stamp{}
+	for resource := range f.stamps {
+		stamps[resource] = v.Stamp(resource)
+	}
+	if f.stamps != nil && maps.Equal(stamps, f.stamps) {
+		return false
+	}
+	clear(stamps)
+	changed := func(resources ...string) (some bool) {
+		for _, resource := range resources {
+			if _, ok := stamps[resource]; !ok {
+				stamps[resource] = v.Stamp(resource)
+			}
+			some = some || stamps[resource] != f.stamps[resource]
+		}
+		return some
+	}
+	for i, s := range f.sources {
+		if changed(s.Resources...) || f.stamps == nil {
+			f.keys[i] = nil
+			s.Select(v, func(k fsm.Key) { f.keys[i] = append(f.keys[i], k) })
+		}
+	}
+	old, next := f.current.Load(), &state{revision: v.Revision(), replaced: make(chan struct{})}
+	keys := slices.Concat(f.keys...)
+	if len(keys) > 0 {
+		settings := Settings(v)
+		keys = append(keys, SettingsKey)
+		if c := settings.DefaultCertificate; c.Name != "" {
+			keys = append(keys, fsm.Key{Resource: "secrets", Namespace: c.Namespace, Name: c.Name})
+		}
+		if !settings.Nodes.Empty() {
+			changed("nodes")
+			next.nodes = matchingNodes(v, settings.Nodes)
+		}
+	}
+	next.objects = old.objects.next(v, keys, func(resource string) bool { return changed(resource) }, f.log)
+	f.stamps = stamps
+	if next.objects != old.objects || !maps.Equal(next.nodes, old.nodes) {
+		f.current.Store(next)
+		close(old.replaced)
+	}
+	return true
+}
+
+func matchingNodes(v fsm.View, selector labels.Selector) map[string]bool {
+	nodes := map[string]bool{}
+	for o := range v.List("nodes", "") {
+		if selector.Matches(labels.Set(o.Value.GetLabels())) {
+			nodes[o.Name] = true
+		}
+	}
+	return nodes
+}
+
+// state is the feed at one revision. It is immutable.
+type state struct {
+	revision uint64
+	objects  *objectSet
+	nodes    map[string]bool // that serve; nil for all
+	replaced chan struct{}   // closed when a newer state exists
+}
+
+// objectsFor returns what the node may have.
+func (s *state) objectsFor(node string) *objectSet {
+	if s.nodes != nil && !s.nodes[node] {
+		return &objectSet{}
+	}
+	return s.objects
+}

@@ -1,0 +1,46 @@
+package server
+
+import (
+	"net/http"
+
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/sitefeed"
+)
+
+// siteSources choose the objects that the nodes of sites get.
+func siteSources(s *server) []sitefeed.Source {
+	if s.cfg.NoSites {
+		return nil
+	}
+	return []sitefeed.Source{
+		sitefeed.IngressSource(),
+	}
+}
+
+// siteControllers are the leader's loops for sites.
+func siteControllers(s *server) []controllers.Controller {
+	if s.cfg.NoSites {
+		return []controllers.Controller{ingress.NewRemoval()}
+	}
+	return []controllers.Controller{
+		ingress.New(hostClaims()...),
+	}
+}
+
+// hostClaims are the kinds that compete with Ingresses for hosts.
+func hostClaims() []ingress.HostClaims {
+	return []ingress.HostClaims{}
+}
+
+// siteStream serves the feed to the calling node.
+func siteStream(f *sitefeed.Feed) func(http.ResponseWriter, *http.Request, auth.User) {
+	return func(w http.ResponseWriter, r *http.Request, user auth.User) {
+		if node, ok := user.NodeName(); ok {
+			f.Serve(w, r, node)
+		} else {
+			http.Error(w, "only nodes get the objects of sites", http.StatusForbidden)
+		}
+	}
+}
