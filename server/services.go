@@ -6,6 +6,7 @@ import (
 
 	lb "github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/controllers/loadbalancer"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 	"github.com/holt-project/holt/server/controllers/servicecidr"
@@ -38,5 +39,8 @@ func serviceControllers(c *Config) []controllers.Controller {
 
 // siteClaims lists the kinds of sites that compete with Services for the ports on the nodes' addresses.
 func siteClaims(c *Config) []portclaim.Sites {
-	return []portclaim.Sites{}
+	if c.NoSites {
+		return nil
+	}
+	return []portclaim.Sites{ingress.Claims()}
 }
