@@ -62,6 +62,7 @@ func TestMistakes(t *testing.T) {
 		{"server --cluster-cidr x", "--cluster-cidr"},
 		{"server --service-cidr 10.0.0.0", "--service-cidr"},
 		{"server --bind ::1 --cluster-cidr 10.42.0.0/16", "the first range must be IPv6"},
+		{"up --ip-family both", "ipv4, ipv6 or dual"},
 		{"server --bind fe80::1", "--bind must be"},
 		{"server --bind 127.0.0.1,::1", "one address"},
 		{"server --bind ::1 --cluster-cidr fd00:42::/80", "at least /64"},

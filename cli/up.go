@@ -43,6 +43,7 @@ interrupted, it is removed at once.`,
 	flags.IntVar(&o.Agents, "agents", localcluster.DefaultAgents, "number of agents")
 	flags.BoolVar(&o.ServerAgents, "server-agents", false, "run pods on the servers too, as holt server --agent does")
 	flags.BoolVar(&o.VirtualIP, "virtual-ip", true, "give the API an address that outlives any server")
+	flags.StringVar((*string)(&o.IPFamily), "ip-family", string(localcluster.IPv4), "addresses of nodes, pods and Services: ipv4, ipv6 or dual")
 	flags.StringVar(&o.Images, "images", "", "folder of image archives that every agent imports")
 	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "write the kubeconfig to this new file too; holt down removes it")
 	flags.StringVar(&pool, "subnet-pool", localcluster.DefaultPool, "prefix that the sandbox's /24 is taken from")

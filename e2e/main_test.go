@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"strconv"
 	"strings"
@@ -182,5 +183,5 @@ func removeNamespace(t *testing.T, c *harness.Cluster, namespace string) {
 }
 
 func nodeURL(agent localcluster.Host, port int32) string {
-	return fmt.Sprintf("http://%s:%d/", agent.Address, port)
+	return "http://" + net.JoinHostPort(agent.Address, fmt.Sprint(port)) + "/"
 }

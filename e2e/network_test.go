@@ -89,13 +89,13 @@ spec:
 func (n networkNode) testRepair(t *testing.T) {
 	for _, fault := range []string{
 		"nft flush ruleset",
-		"ip rule del lookup 7200; ip route del local default table 7200; ip route del local 10.43.0.0/16",
+		"ip rule del pref 98; ip route del local default table 7200; ip route del local 10.43.0.0/16",
 	} {
 		n.shell(t, fault)
 		n.awaitWget(t, "http://whoami", "pod=whoami-")
 	}
-	if rules := n.shell(t, "ip rule"); strings.Count(rules, "fwmark") != 1 {
-		t.Errorf("want one fwmark rule:\n%s", rules)
+	if rules := n.shell(t, "ip rule"); strings.Count(rules, "fwmark") != 2 {
+		t.Errorf("want two fwmark rules:\n%s", rules)
 	}
 }
 

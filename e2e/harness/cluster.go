@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"os"
 	"time"
@@ -38,13 +39,15 @@ type Size struct {
 	Servers, Agents int
 	// Combined gives each server an agent, and the API a virtual IP.
 	Combined bool
+	// IPFamily is IPv4 by default.
+	IPFamily localcluster.IPFamily
 }
 
 // Up starts a cluster. Its caller calls Down.
 func Up(ctx context.Context, p Programs, name string, size Size, log *slog.Logger) (*Cluster, error) {
 	s, err := localcluster.Up(ctx, localcluster.Options{
 		Name: name, Servers: size.Servers, Agents: size.Agents, Binary: p.Holt, Images: p.Images, Log: log,
-		ServerAgents: size.Combined, VirtualIP: size.Combined,
+		ServerAgents: size.Combined, VirtualIP: size.Combined, IPFamily: size.IPFamily,
 	})
 	if err != nil {
 		return nil, err
@@ -131,7 +134,9 @@ func (c *Cluster) Identity() pki.Identity { return c.identity }
 func (c *Cluster) Programs() Programs { return c.programs }
 
 // URL is where a server serves the API.
-func URL(server localcluster.Host) string { return "https://" + server.Address + ":6443" }
+func URL(server localcluster.Host) string {
+	return "https://" + net.JoinHostPort(server.Address, "6443")
+}
 
 // Servers lists the servers; of a Host only what never changes is meant.
 func (c *Cluster) Servers() []localcluster.Host { return c.withRole(localcluster.RoleServer) }

@@ -52,13 +52,15 @@ func parse(args []string) (options, error) {
 	flags.StringVar(&o.list, "list", "", "file with the full names of the tests to run")
 	flags.IntVar(&o.size.Servers, "servers", 3, "number of servers")
 	flags.IntVar(&o.size.Agents, "agents", 2, "number of agents; the suite wants at least two")
+	flags.StringVar((*string)(&o.size.IPFamily), "ip-family", "", "ipv4 (the default), ipv6 or dual")
 	flags.IntVar(&o.parallel, "parallel", 1, "number of tests that run at once; [Serial] tests run alone, after the others")
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
 	o.flags = flags.Args()
 	if o.suite == "" || o.parallel < 1 || (o.focus == "") == (o.list == "") {
-		return o, errors.New("usage: suite -suite FOLDER (-focus REGEXP | -list FILE) [-parallel N] [-out FOLDER] [-servers N] [-agents N] [-- FLAGS]")
+		return o, errors.New("usage: suite -suite FOLDER (-focus REGEXP | -list FILE) [-parallel N] [-out FOLDER] [-servers N] [-agents N] " +
+			"[-ip-family FAMILY] [-- FLAGS]")
 	}
 	var err error
 	o.out, err = filepath.Abs(o.out) // ginkgo runs the tests in the suite's folder

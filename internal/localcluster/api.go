@@ -102,7 +102,7 @@ func (c *restAPI) Status(ctx context.Context, server netip.Addr) (bool, error) {
 }
 
 func (c *restAPI) get(ctx context.Context, server netip.Addr, path string, into any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+server.String()+":6443"+path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, serverURL(server)+path, nil)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package localcluster
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -19,6 +20,7 @@ import (
 const (
 	forwardFile = "/proc/sys/net/ipv4/ip_forward"
 	tablePrefix = "holt_"
+	nameIPv6    = " IPv6" // ends the name of the firewall rules for IPv6
 	// forwardMark is an empty chain in the tables of those clusters that need ip_forward on a machine that had it
 	// off. The last of them to go puts it back to off. The mark is in the kernel, not in a file, so that it counts
 	// clusters of all folders and is forgotten by a reboot together with ip_forward itself.
@@ -61,7 +63,14 @@ func (l lan) setForwarding() error {
 // openFirewall lets the bridge through chains that drop by default, as Docker's does. The cluster may work without, so a
 // failure is only a warning.
 func (l lan) openFirewall(log *slog.Logger) {
-	report, err := firewall.Allow(firewall.Traffic{Name: l.bridge, Interface: l.bridge, Sources: l.subnet})
+	allow(firewall.Traffic{Name: l.bridge, Interface: l.bridge, Sources: l.subnet}, log)
+	if l.ipv6 { // a machine may show bridged frames to its firewall
+		allow(firewall.Traffic{Name: l.bridge + nameIPv6, Interface: l.bridge, Sources: netip.PrefixFrom(toIPv6(l.subnet.Addr()), 64)}, log)
+	}
+}
+
+func allow(traffic firewall.Traffic, log *slog.Logger) {
+	report, err := firewall.Allow(traffic)
 	if err != nil {
 		log.Warn("the machine's firewall could not be checked", "error", err)
 	}
@@ -99,7 +108,7 @@ func (l lan) unsetForwarding() error {
 	if err := conn.Flush(); err != nil {
 		return fmt.Errorf("removing the nftables table %s: %w", name, err)
 	}
-	return firewall.Remove(l.bridge)
+	return errors.Join(firewall.Remove(l.bridge), firewall.Remove(l.bridge+nameIPv6))
 }
 
 func markedTables(conn *nftables.Conn) ([]string, error) {

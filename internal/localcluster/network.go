@@ -42,6 +42,7 @@ type lan struct {
 	bridge  string
 	subnet  netip.Prefix
 	gateway netip.Addr // the machine's address in it
+	ipv6    bool       // it has an IPv6 subnet too, which the machine does not route
 }
 
 // claimedElsewhere returns the folder of another cluster of this name whose bridge is there, or "".
@@ -77,6 +78,9 @@ func (l lan) makeBridge() error {
 	}
 	if err := netlink.LinkSetUp(bridge); err != nil {
 		return fmt.Errorf("setting %s up: %w", l.bridge, err)
+	}
+	if l.ipv6 {
+		return addIPv6(netlink.AddrAdd, bridge, l.gateway)
 	}
 	return nil
 }
@@ -160,12 +164,16 @@ func (l lan) configureUplink(h hostRecord, inside *netlink.Handle) error {
 		if name != uplink {
 			continue
 		}
-		if err := inside.AddrReplace(link, ipv4(h.Address, l.subnet.Bits())); err != nil {
+		if err := inside.AddrReplace(link, ipv4(toIPv4(h.Address), l.subnet.Bits())); err != nil {
 			return fmt.Errorf("setting the address: %w", err)
 		}
 		route := &netlink.Route{LinkIndex: link.Attrs().Index, Gw: l.gateway.AsSlice()}
 		if err := inside.RouteReplace(route); err != nil {
 			return fmt.Errorf("setting the default route: %w", err)
+		}
+		if l.ipv6 {
+			route.Gw = toIPv6(l.gateway).AsSlice()
+			return errors.Join(addIPv6(inside.AddrReplace, link, h.Address), inside.RouteReplace(route))
 		}
 	}
 	return nil
@@ -241,7 +249,7 @@ func isNoLink(err error) bool {
 
 // hardwareAddr is a locally administered unicast address.
 func hardwareAddr(a netip.Addr) net.HardwareAddr {
-	b := a.As4()
+	b := toIPv4(a).As4()
 	return net.HardwareAddr{0x02, 0x68, b[0], b[1], b[2], b[3]}
 }
 

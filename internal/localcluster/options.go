@@ -46,6 +46,8 @@ type Options struct {
 	Name string
 	// Servers is from 1 to 89, Agents from 0 to 154.
 	Servers, Agents int
+	// IPFamily is that of nodes, pods and Services.
+	IPFamily IPFamily
 	// VirtualIP gives the API an address that outlives any server. The kubeconfig names it.
 	VirtualIP bool
 	// ServerAgents runs an agent on each server's host too.
@@ -73,7 +75,7 @@ type Options struct {
 
 // complete returns a copy with every default filled in and every path absolute, or says what is wrong with o.
 func (o Options) complete() (Options, error) {
-	if err := validateName(o.Name); err != nil {
+	if err := errors.Join(validateName(o.Name), o.IPFamily.validate()); err != nil {
 		return o, err
 	}
 	if o.Name == "pods" { // holt down would kill the pods of an agent on this machine

@@ -28,6 +28,7 @@ type record struct {
 	Name       string       `json:"name"`
 	Index      int          `json:"index"`
 	Subnet     netip.Prefix `json:"subnet"`
+	IPFamily   IPFamily     `json:"ipFamily,omitempty"`
 	Gateway    netip.Addr   `json:"gateway"`
 	Bridge     string       `json:"bridge"`
 	Kubeconfig string       `json:"kubeconfig,omitempty"`
@@ -53,6 +54,7 @@ func plan(o Options, dir string, index int, subnet netip.Prefix) record {
 		Name:       o.Name,
 		Index:      index,
 		Subnet:     subnet,
+		IPFamily:   o.IPFamily,
 		Gateway:    subnet.Addr().Next(),
 		Bridge:     bridgeName(index),
 		Kubeconfig: o.Kubeconfig,
@@ -75,7 +77,7 @@ func (r *record) planHost(role string, number int) hostRecord {
 	return hostRecord{
 		Name:    name,
 		Role:    role,
-		Address: hostAddress(r.Subnet, role, number),
+		Address: r.IPFamily.primary(hostAddress(r.Subnet, role, number)),
 		NetNS:   netnsPrefix(r.Name) + name,
 		Link:    fmt.Sprintf("holt%d%c%d", r.Index, role[0], number),
 	}
@@ -111,8 +113,8 @@ func hostAddress(subnet netip.Prefix, role string, number int) netip.Addr {
 func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 	host := hostPaths(dir, h.Name)
 	if h.Role == RoleAgent {
-		args := []string{"agent", "--name", h.Name, "--node-ip", h.Address.String(), "--join", strings.Join(r.serverURLs(), ","),
-			"--token-file", filepath.Join(dir, agentTokenFile)}
+		args := []string{"agent", "--name", h.Name, "--node-ip", r.IPFamily.flag(h.Address.String(), toIPv6(h.Address).String()),
+			"--join", strings.Join(r.serverURLs(), ","), "--token-file", filepath.Join(dir, agentTokenFile)}
 		settings := r.agentSettings(o, dir, h)
 		for _, flag := range slices.Sorted(maps.Keys(settings)) {
 			args = append(args, "--"+flag, settings[flag])
@@ -121,13 +123,14 @@ func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 	}
 	args := []string{"server", "--name", h.Name, "--data-dir", host.data, "--bind", h.Address.String()}
 	if o.VirtualIP {
-		args = append(args, "--virtual-ip", hostAddress(r.Subnet, RoleServer, 0).String())
+		args = append(args, "--virtual-ip", r.IPFamily.primary(hostAddress(r.Subnet, RoleServer, 0)).String())
 	}
 	if o.ServerAgents {
 		args = append(args, "--agent", "--agent-config", host.agentConfig)
 	}
 	if h.Name == r.Hosts[0].Name {
-		return append(args, "--cluster-cidr", "10.42.0.0/16", "--service-cidr", "10.43.0.0/16")
+		return append(args, "--cluster-cidr", r.IPFamily.flag("10.42.0.0/16", "fd00:42::/48"),
+			"--service-cidr", r.IPFamily.flag("10.43.0.0/16", "fd00:43::/112"))
 	}
 	return append(args, "--join", r.serverURLs()[0], "--token-file", filepath.Join(dir, serverTokenFile))
 }
@@ -169,13 +172,13 @@ func (r *record) serverURLs() []string {
 	return out
 }
 
-func serverURL(a netip.Addr) string { return "https://" + a.String() + ":6443" }
+func serverURL(a netip.Addr) string { return "https://" + netip.AddrPortFrom(a, 6443).String() }
 
 // cgroup is the host's cgroup, relative to the root of every hierarchy.
 func (r *record) cgroup(h hostRecord) string { return filepath.Join(cgroupTop, r.Name, h.Name) }
 
 func (r *record) lan(dir string) lan {
-	return lan{cluster: r.Name, dir: dir, bridge: r.Bridge, subnet: r.Subnet, gateway: r.Gateway}
+	return lan{cluster: r.Name, dir: dir, bridge: r.Bridge, subnet: r.Subnet, gateway: r.Gateway, ipv6: r.IPFamily.hasIPv6()}
 }
 
 // Files of a cluster's folder.
