@@ -60,9 +60,9 @@ type agent struct {
 	pool    *gossip.Pool
 
 	// What has changed: the pods of this node, and of those the mirrors, all nodes, this agent's Node and its subnet,
-	// Services and their endpoints, and the volumes that are folders of this node.
-	wanted, mirrors, nodes, own, subnet, services, folders signal
-	hostPorts                                              signal // the pods or their addresses
+	// and the volumes that are folders of this node.
+	wanted, mirrors, nodes, own, subnet, folders signal
+	hostPorts                                    signal // the pods or their addresses
 }
 
 // Run runs an agent until ctx ends. Its pods go on.
@@ -79,7 +79,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	defer release()
 	a := &agent{Config: cfg, wanted: newSignal(), nodes: newSignal(), own: newSignal(), subnet: newSignal(),
-		services: newSignal(), folders: newSignal(), mirrors: newSignal(), hostPorts: newSignal(), synced: make(chan struct{})}
+		folders: newSignal(), mirrors: newSignal(), hostPorts: newSignal(), synced: make(chan struct{})}
 	id, grant, err := cfg.identify(ctx)
 	if err != nil {
 		return err
@@ -127,7 +127,8 @@ func (a *agent) run(ctx context.Context) error {
 	registrar := node.New(node.Config{Name: a.Name, IPs: a.nodeIPs, StreamPort: StreamPort, DataDir: a.DataDir,
 		Version: a.Version, Allocatable: a.allocatable, Health: func() node.Health { return a.health.status() },
 		Annotations: map[string]string{localvolume.PathAnnotation: a.data("volumes"), fencing.Annotation: "true",
-			network.OverlayAnnotation: string(a.Overlay), gossip.PortAnnotation: a.pool.Port()},
+			network.OverlayAnnotation: string(a.Overlay), gossip.PortAnnotation: a.pool.Port(),
+			proxy.TunnelAnnotation: proxy.TunnelID(a.grant.GossipKey)},
 	}, node.Via(a.client), a.Log)
 	if err = a.register(ctx, registrar); err != nil {
 		return err

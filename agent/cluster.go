@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -21,7 +20,6 @@ import (
 	"github.com/holt-project/holt/agent/recorder"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/localvolume"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/servicefeed"
@@ -67,8 +65,8 @@ func newCluster(c *client.Client, node, folders string, changed func(what string
 		client:  c, node: node, log: log, events: recorder.New(c, node, log),
 		pods:     client.NewCache[corev1.Pod](c, podsGVR, "spec.nodeName="+node, tell(changedPods), log),
 		nodes:    client.NewCache[corev1.Node](c, nodesGVR, "", tell(changedNodes), log),
-		services: client.NewCache[corev1.Service](c, servicesGVR, "", tell(changedServices), log),
-		slices:   client.NewCache[discoveryv1.EndpointSlice](c, slicesGVR, "", tell(changedServices), log),
+		services: client.NewCache[corev1.Service](c, servicesGVR, "", func() {}, log),
+		slices:   client.NewCache[discoveryv1.EndpointSlice](c, slicesGVR, "", func() {}, log),
 	}
 	view.feed = servicefeed.New(view.services.Synced(), view.slices.Synced())
 	view.services.Observe(view.feed.SetService)
@@ -78,10 +76,9 @@ func newCluster(c *client.Client, node, folders string, changed func(what string
 
 // What newCluster's changed is told.
 const (
-	changedPods     = "pods"
-	changedNodes    = "nodes"
-	changedServices = "services"
-	changedVolumes  = "volumes"
+	changedPods    = "pods"
+	changedNodes   = "nodes"
+	changedVolumes = "volumes"
 )
 
 // Pods are those bound to this node.
@@ -98,15 +95,6 @@ func (c *cluster) Services(namespace string) []*corev1.Service {
 	return some
 }
 
-// allServices returns all Services and endpoints, or false until both lists are complete. With a part of them, the
-// DNS server would deny names that exist.
-func (c *cluster) allServices() ([]*corev1.Service, []*discoveryv1.EndpointSlice, bool) {
-	if !isClosed(c.services.Synced()) || !isClosed(c.slices.Synced()) {
-		return nil, nil, false
-	}
-	return c.services.List(), c.slices.List(), true
-}
-
 // servers returns the servers that the cluster names, and then the configured servers, which may be up again later.
 func (c *cluster) servers(configured []string) []string {
 	urls := serverURLs(c.feed.Get(types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}).Slices)
@@ -116,22 +104,6 @@ func (c *cluster) servers(configured []string) []string {
 		}
 	}
 	return urls
-}
-
-func (c *cluster) nodeAddrs() []netip.Addr {
-	var addrs []netip.Addr
-	for _, n := range c.nodes.List() {
-		addrs = append(addrs, dualstack.NodeAddrs(n)...)
-	}
-	return addrs
-}
-
-// zone is the one that the Node's label names.
-func (c *cluster) zone() string {
-	if n := c.nodes.Get("", c.node); n != nil {
-		return n.Labels[corev1.LabelTopologyZone]
-	}
-	return ""
 }
 
 // ConfigMap reads one from the API: the agent may read only those that its pods refer to, one by one.

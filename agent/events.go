@@ -28,8 +28,6 @@ func (a *agent) changed(what string) {
 		a.own.raise()
 		a.mirrors.raise()
 		a.subnet.raise()
-	case changedServices:
-		a.services.raise()
 	case changedVolumes:
 		a.folders.raise()
 	}

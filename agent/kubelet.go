@@ -17,7 +17,7 @@ import (
 func kubeletHandler(a *agent) http.Handler {
 	return streams.Handler(streams.Config{
 		LogDir: a.data("logs"), Allow: allow, Pods: a.desired.Pods,
-		Metrics: metrics(a.Name, a.pods), Probes: probeMetrics(a.pods), Stats: a.health.meter.Handler(),
+		Metrics: metrics(a.Name, a.pods, a.proxy), Probes: probeMetrics(a.pods), Stats: a.health.meter.Handler(),
 		Settings: kubeletSettings(a),
 	}, a.pods, a.Log)
 }

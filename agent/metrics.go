@@ -11,12 +11,13 @@ import (
 )
 
 // metrics shows what this process takes and how many pods it runs, under the names of Kubernetes' kubelet.
-func metrics(node string, manager *pods.Manager) http.Handler {
+func metrics(node string, manager *pods.Manager, parts ...prometheus.Collector) http.Handler {
 	r := prometheus.NewRegistry()
 	name := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "kubelet_node_name", Help: "Always 1; the label is the node's name.", ConstLabels: prometheus.Labels{"node": node},
 	})
 	name.Set(1)
+	r.MustRegister(parts...)
 	r.MustRegister(name, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "kubelet_running_pods", Help: "Pods that have a worker: they are started, run, or are being ended.",

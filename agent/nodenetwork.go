@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"sync"
 
@@ -13,16 +12,11 @@ import (
 
 	"github.com/holt-project/holt/agent/dns"
 	"github.com/holt-project/holt/agent/network"
-	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // openNetwork prepares the node's network, and starts the proxy with the DNS server behind it.
-func (a *agent) openNetwork(ctx context.Context) error {
-	cidr, err := netip.ParsePrefix(a.node.Spec.PodCIDR)
-	if err != nil {
-		return fmt.Errorf("node %s: spec.podCIDR: %w", a.Name, err)
-	}
+func (a *agent) openNetwork(ctx context.Context) (err error) {
 	g := a.grant.Cluster
 	if a.network, err = network.Setup(ctx, network.Config{Node: a.Name, NodeIPs: a.nodeIPs, PodCIDRs: dualstack.PodSubnets(a.node),
 		ClusterCIDRs: g.ClusterCIDRs(), ServiceCIDRs: g.ServiceCIDRs(), StateDir: a.data("network"), Overlay: a.Overlay,
@@ -33,9 +27,7 @@ func (a *agent) openNetwork(ctx context.Context) error {
 	}
 	a.dns = dns.New(dns.Config{Addr: g.DNS, Domain: g.Domain, SettingsWait: dnsSettingsWait,
 		Internal: slices.Concat(g.ClusterCIDRs(), g.ServiceCIDRs()), ResolvConf: a.ResolvConf}, a.Log)
-	a.proxy, err = proxy.Start(proxy.Config{Node: a.Name, NodeIP: a.NodeIP, PodCIDR: cidr, ClusterCIDR: g.ClusterCIDR,
-		ServiceCIDR: g.ServiceCIDR, NodePorts: true, NodeAddrs: a.cluster.nodeAddrs, Zone: a.cluster.zone,
-		Interceptor: a.network, DNS: a.dns, DNSAddr: netip.AddrPortFrom(g.DNS, 53)}, a.Log)
+	a.proxy, err = startProxy(a)
 	return err
 }
 
@@ -43,25 +35,10 @@ func (a *agent) openNetwork(ctx context.Context) error {
 func (a *agent) feedNetwork(ctx context.Context, wg *sync.WaitGroup) {
 	feedDNS(ctx, wg, a)
 	feedServiceRanges(ctx, wg, a)
+	feedProxy(ctx, wg, a)
 	wg.Go(func() {
-		onChange(ctx, a.services, 0, func() {
-			a.client.SetServers(a.cluster.servers(slices.Concat(a.grant.Servers, a.Join)))
-			if services, endpoints, ok := a.cluster.allServices(); ok {
-				a.proxy.Update(services, endpoints)
-			}
-		})
-	})
-	a.hostPorts.raise() // static pods may be running already
-	wg.Go(func() {
-		onChange(ctx, a.hostPorts, 0, func() { a.proxy.UpdateHostPorts(a.desired.Pods(), a.network.Addresses()) })
-	})
-	wg.Go(func() {
-		zone := ""
 		onChange(ctx, a.nodes, 0, func() {
-			if now := a.cluster.zone(); now != zone {
-				zone = now
-				a.services.raise() // other endpoints are near now
-			}
+			a.proxy.UpdateNodes()
 			setPeers(a.network, a.cluster.nodes.List(), a.Log)
 		})
 	})

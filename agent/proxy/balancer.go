@@ -1,92 +1,128 @@
 package proxy
 
 import (
+	"maps"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// shunned is how long a backend that could not be reached is tried after all others.
-const shunned = 5 * time.Second
+// failurePenalty is how long a backend that could not be reached is tried after all others.
+const failurePenalty = 5 * time.Second
 
-func randomUint32() uint32 { return rand.Uint32() } //nolint:gosec // it spreads load and guards nothing
+var processStart = time.Now()
 
-// backend is one endpoint as a balancer knows it. It outlives the sets that it is in.
-type backend struct {
-	addr netip.AddrPort
-	// failed is when a dial failed last, in Unix nanoseconds; zero after a success.
-	failed atomic.Int64
-}
+// uptime is the package's monotonic clock. Its values fit an atomic integer.
+func uptime() time.Duration { return time.Since(processStart) }
 
-// set is what a balancer does; it is never changed once published.
-type set struct {
-	rule     rule
-	backends []*backend // in the order of rule.backends
-}
-
-// balancer chooses among the backends of one address. Connections read its set without a lock.
+// balancer is the state that all addresses of a Service's port share. It outlives their routes.
 type balancer struct {
-	current  atomic.Pointer[set]
-	turn     atomic.Uint32 // whose turn it is; it begins anywhere, so that nodes differ
+	port     portKey
+	turn     atomic.Uint32
 	affinity affinity
 }
 
-// set publishes new backends if they differ, and reports whether they do. Calls must not overlap.
-func (b *balancer) set(r rule) bool {
-	old := b.current.Load()
-	if old == nil {
-		old = &set{}
-	} else if old.rule.equal(r) {
-		return false
-	}
-	known := make(map[netip.AddrPort]*backend, len(old.backends))
-	for _, e := range old.backends {
-		known[e.addr] = e
-	}
-	next := &set{rule: r, backends: make([]*backend, 0, len(r.backends))}
-	for _, addr := range r.backends {
-		e := known[addr]
-		if e == nil {
-			e = &backend{addr: addr}
-		}
-		next.backends = append(next.backends, e)
-	}
-	b.current.Store(next)
-	return true
+func newBalancer(port portKey) *balancer {
+	b := &balancer{port: port}
+	b.turn.Store(rand.Uint32()) // so that nodes differ
+	return b
 }
 
-// order lists the backends in the order to try: the client's own first if it has one, then from whose turn it
-// is, and last those that failed a moment ago.
-func (b *balancer) order(s *set, client netip.Addr) []*backend {
-	n := len(s.backends)
-	if n == 0 {
-		return nil
+// failures remembers the backends that could not be reached a moment ago.
+type failures struct {
+	last atomic.Int64 // the greatest value in until, which spares the lock in good times
+
+	mu     sync.Mutex
+	until  map[destination]time.Duration
+	pruned time.Duration
+}
+
+func (f *failures) add(backend destination, now time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now-f.pruned > failurePenalty {
+		maps.DeleteFunc(f.until, func(_ destination, until time.Duration) bool { return until < now })
+		f.pruned = now
 	}
-	out := make([]*backend, 0, n)
-	var last []*backend
-	start := int(b.turn.Add(1) % uint32(n))
-	now := time.Now().UnixNano()
-	for i := range n {
-		e := s.backends[(start+i)%n]
-		if failed := e.failed.Load(); failed != 0 && now-failed < int64(shunned) {
-			last = append(last, e)
-			continue
+	f.until[backend] = now + failurePenalty
+	f.last.Store(int64(now + failurePenalty))
+}
+
+func (f *failures) has(backend destination, now time.Duration) bool {
+	if int64(now) >= f.last.Load() {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return now < f.until[backend]
+}
+
+// picker yields each permitted backend once: first the client's own by affinity, then round robin, and last the
+// backends that failed a moment ago.
+type picker struct {
+	route     *route
+	client    netip.Addr
+	backends  []netip.AddrPort
+	start, at int
+	sticky    bool // backends[start] is the client's own
+	postponed []netip.AddrPort
+}
+
+func newPicker(cfg *Config, r *route, client netip.Addr) picker {
+	k := picker{route: r, client: client, backends: r.backends}
+	if cfg.isInside(client) {
+		k.backends = r.inside
+	}
+	if len(k.backends) < 2 {
+		return k
+	}
+	if r.affinity > 0 {
+		if own, ok := r.balancer.affinity.get(client, r.affinity); ok {
+			k.start, k.sticky = slices.BinarySearchFunc(k.backends, own, netip.AddrPort.Compare)
 		}
-		out = append(out, e)
 	}
-	out = append(out, last...)
-	if s.rule.affinity == 0 {
-		return out
+	if !k.sticky {
+		k.start = int(r.balancer.turn.Add(1) % uint32(len(k.backends)))
 	}
-	if own, ok := b.affinity.get(client, s.rule.affinity); ok {
-		for i, e := range out {
-			if e.addr == own {
-				copy(out[1:i+1], out[:i])
-				out[0] = e
-				break
-			}
+	return k
+}
+
+func (k *picker) next(cfg *Config, failed *failures, now time.Duration) (backend netip.AddrPort, ok bool) {
+	proto := k.route.to.protocol
+	for ; !ok && k.at < len(k.backends); k.at++ {
+		if k.at > 0 {
+			k.route.balancer.turn.Add(1) // or the successor of a skipped backend would get two shares
+		}
+		backend = k.backends[(k.start+k.at)%len(k.backends)]
+		ok = cfg.Permits(k.client, uint8(proto), backend)
+		if ok && (k.at > 0 || !k.sticky) && failed.has(destination{proto, backend}, now) {
+			k.postponed, ok = append(k.postponed, backend), false
 		}
 	}
-	return out
+	if !ok && len(k.postponed) > 0 {
+		backend, k.postponed, ok = k.postponed[0], k.postponed[1:], true
+	}
+	if ok && k.route.affinity > 0 { // before the dial, so that a client's parallel connections agree
+		k.route.balancer.affinity.put(k.client, backend, k.route.affinity)
+	}
+	return backend, ok
+}
+
+func (d *dataPath) noteFailure(s *stats, backend destination) {
+	d.failures.add(backend, uptime())
+	s.failures[dialFailed].Add(1)
+}
+
+// noteRefusal counts a client that has got no backend.
+func (d *dataPath) noteRefusal(k *picker, dialled bool) {
+	s := k.route.stats
+	if !dialled && len(k.backends) > 0 {
+		s.failures[denied].Add(1)
+		return
+	}
+	s.failures[noBackend].Add(1)
+	d.warnings.warn("no backend of a Service can be reached", "service", &s.name, "backends", len(k.backends))
 }

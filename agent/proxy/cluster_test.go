@@ -14,15 +14,21 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const (
-	clusterIP = "10.43.0.10"
-	nodePort  = 30080
+	clusterIP    = "10.43.0.10"
+	nodePort     = 30080
+	nodePortAddr = "192.0.2.1:30080"
+	outsideIP    = "198.51.100.99" // of twoHosts
+	secret       = "secret"
 )
 
 // host is a node of the test: a namespace with a pod network and a proxy.
@@ -32,6 +38,7 @@ type host struct {
 	ip    netip.Addr
 	net   *network.Network
 	proxy *proxy.Proxy
+	cfg   proxy.Config
 }
 
 // pod is a namespace with an address on a host.
@@ -41,35 +48,61 @@ type pod struct {
 	host *host
 }
 
+func allNodes() (nodes []*corev1.Node) {
+	for _, n := range []string{"1", "2"} {
+		nodes = append(nodes, &corev1.Node{
+			ObjectMeta: metav1.ObjectMeta{Name: "node" + n, Annotations: map[string]string{proxy.TunnelAnnotation: proxy.TunnelID([]byte(secret))}},
+			Spec:       corev1.NodeSpec{PodCIDR: "10.42." + n + ".0/24", PodCIDRs: []string{"10.42." + n + ".0/24", "fd42:0:0:" + n + "::/64"}},
+			Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{
+				{Type: corev1.NodeInternalIP, Address: "192.0.2." + n}, {Type: corev1.NodeInternalIP, Address: "2001:db8::" + n},
+			}},
+		})
+	}
+	return nodes
+}
+
 func newHost(t *testing.T, ns *nstest.NS, number int, change func(*proxy.Config)) *host {
 	t.Helper()
-	h := &host{NS: ns, name: fmt.Sprintf("node%d", number), ip: netip.AddrFrom4([4]byte{192, 0, 2, byte(number)})}
-	subnet := netip.MustParsePrefix(fmt.Sprintf("10.42.%d.0/24", number))
-	cluster, services := netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("10.43.0.0/16")
-	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
+	node := allNodes()[number-1]
+	cfg := proxy.Config{
+		Node: node.Name, NodeIPs: dualstack.NodeAddrs(node), PodCIDRs: dualstack.PodSubnets(node),
+		ClusterCIDRs: dualstack.Prefixes{netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("fd42::/56")},
+		ServiceCIDRs: dualstack.Prefixes{netip.MustParsePrefix("10.43.0.0/16"), netip.MustParsePrefix("fd43::/112")},
+		Nodes:        allNodes, Secret: []byte(secret), Loops: 2, Enter: ns.Do,
+	}
+	h := &host{NS: ns, name: cfg.Node, ip: cfg.NodeIPs[0], cfg: cfg}
+	h.Address(t, "up0", netip.PrefixFrom(cfg.NodeIPs[1], 64))
 	err := h.Do(func() (err error) {
 		h.net, err = network.Setup(t.Context(), network.Config{
-			Node: h.name, NodeIPs: []netip.Addr{h.ip}, PodCIDRs: []netip.Prefix{subnet}, ClusterCIDRs: []netip.Prefix{cluster},
-			ServiceCIDRs: []netip.Prefix{services}, StateDir: t.TempDir(),
-		}, log)
+			Node: h.name, NodeIPs: cfg.NodeIPs, PodCIDRs: cfg.PodCIDRs, ClusterCIDRs: cfg.ClusterCIDRs, ServiceCIDRs: cfg.ServiceCIDRs,
+			StateDir: t.TempDir(),
+		}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(h.net.Close)
-	cfg := proxy.Config{
-		Node: h.name, NodeIP: h.ip, PodCIDR: subnet, ClusterCIDR: cluster, ServiceCIDR: services,
-		NodePorts: true, Enter: h.Do, Interceptor: h.net,
+	h.cfg.Interceptor = h.net
+	h.restart(t, change)
+	return h
+}
+
+// restart gives the host a new proxy.
+func (h *host) restart(t *testing.T, change func(*proxy.Config)) {
+	t.Helper()
+	if h.proxy != nil {
+		h.proxy.Close()
 	}
+	cfg := h.cfg
 	if change != nil {
 		change(&cfg)
 	}
-	if h.proxy, err = proxy.Start(cfg, log); err != nil {
+	var err error
+	if h.proxy, err = proxy.Start(cfg, slog.New(slog.NewTextHandler(t.Output(), nil))); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(h.proxy.Close)
-	return h
 }
 
 // oneHost is a node with a cable to a machine outside of the cluster.
@@ -81,16 +114,19 @@ func oneHost(t *testing.T, change func(*proxy.Config)) (h *host, outside *nstest
 }
 
 // twoHosts are nodes with a common network, and a machine outside that reaches the first.
-func twoHosts(t *testing.T) (a, b *host, outside *nstest.NS) {
+func twoHosts(t *testing.T, change func(*proxy.Config)) (a, b *host, outside *nstest.NS) {
 	t.Helper()
 	nsA, nsB, outside := nstest.New(t), nstest.New(t), nstest.New(t)
 	nstest.Join(t, nsA, "up0", netip.MustParsePrefix("192.0.2.1/24"), nsB, "up0", netip.MustParsePrefix("192.0.2.2/24"))
 	nstest.Join(t, nsA, "wan0", netip.MustParsePrefix("198.51.100.1/24"), outside, "out0", netip.MustParsePrefix("198.51.100.99/24"))
 	outside.DefaultVia(t, netip.MustParseAddr("198.51.100.1"))
-	a, b = newHost(t, nsA, 1, nil), newHost(t, nsB, 2, nil)
+	nsA.Address(t, "wan0", netip.MustParsePrefix("2001:db8:1::1/64"))
+	outside.Address(t, "out0", netip.MustParsePrefix("2001:db8:1::99/64"))
+	outside.DefaultVia(t, netip.MustParseAddr("2001:db8:1::1"))
+	a, b = newHost(t, nsA, 1, change), newHost(t, nsB, 2, change)
 	var peers []network.Peer
-	for i, h := range []*host{a, b} {
-		peers = append(peers, network.Peer{Node: h.name, NodeIPs: []netip.Addr{h.ip}, PodCIDRs: []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("10.42.%d.0/24", i+1))}})
+	for _, h := range []*host{a, b} {
+		peers = append(peers, network.Peer{Node: h.name, NodeIPs: h.cfg.NodeIPs, PodCIDRs: h.cfg.PodCIDRs})
 	}
 	for _, h := range []*host{a, b} {
 		if err := h.net.SetPeers(peers); err != nil {
@@ -135,7 +171,7 @@ func handle(t *testing.T, l net.Listener, f func(net.Conn)) {
 // serveNames answers with the pod's own address and that of its client.
 func (p *pod) serveNames(t *testing.T) {
 	t.Helper()
-	handle(t, p.Listen(t, ":8080"), func(c net.Conn) {
+	handle(t, p.Listen(t, netip.AddrPortFrom(p.addr, 8080).String()), func(c net.Conn) {
 		client, _, _ := net.SplitHostPort(c.RemoteAddr().String())
 		_, _ = fmt.Fprintf(c, "%s saw %s", p.addr, client)
 	})
@@ -144,7 +180,7 @@ func (p *pod) serveNames(t *testing.T) {
 // serveEcho sends back what comes in, and ends when its client does.
 func (p *pod) serveEcho(t *testing.T) {
 	t.Helper()
-	handle(t, p.Listen(t, ":8080"), func(c net.Conn) { _, _ = io.Copy(c, c) })
+	handle(t, p.Listen(t, netip.AddrPortFrom(p.addr, 8080).String()), func(c net.Conn) { _, _ = io.Copy(c, c) })
 }
 
 func service(change func(*corev1.Service)) *corev1.Service {
@@ -152,7 +188,8 @@ func service(change func(*corev1.Service)) *corev1.Service {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "web"},
 		Spec: corev1.ServiceSpec{
 			Type: corev1.ServiceTypeNodePort, ClusterIP: clusterIP, ClusterIPs: []string{clusterIP},
-			Ports: []corev1.ServicePort{{Name: "http", Protocol: corev1.ProtocolTCP, Port: 80, NodePort: nodePort}},
+			Ports: []corev1.ServicePort{{Name: "http", Protocol: corev1.ProtocolTCP, Port: 80, NodePort: nodePort},
+				{Name: "quic", Protocol: corev1.ProtocolUDP, Port: 80, NodePort: nodePort}},
 		},
 	}
 	if change != nil {
@@ -168,6 +205,12 @@ func ready(p *pod) discoveryv1.Endpoint {
 	}
 }
 
+func terminating(p *pod) discoveryv1.Endpoint {
+	e := ready(p)
+	e.Conditions = discoveryv1.EndpointConditions{Ready: ptr(false), Serving: ptr(true), Terminating: ptr(true)}
+	return e
+}
+
 func ptr[T any](v T) *T { return &v }
 
 func slice(endpoints ...discoveryv1.Endpoint) *discoveryv1.EndpointSlice {
@@ -176,7 +219,8 @@ func slice(endpoints ...discoveryv1.Endpoint) *discoveryv1.EndpointSlice {
 			Namespace: "shop", Name: "web-1", Labels: map[string]string{discoveryv1.LabelServiceName: "web"},
 		},
 		AddressType: discoveryv1.AddressTypeIPv4, Endpoints: endpoints,
-		Ports: []discoveryv1.EndpointPort{{Name: ptr("http"), Protocol: ptr(corev1.ProtocolTCP), Port: ptr(int32(8080))}},
+		Ports: []discoveryv1.EndpointPort{{Name: ptr("http"), Protocol: ptr(corev1.ProtocolTCP), Port: ptr(int32(8080))},
+			{Name: ptr("quic"), Protocol: ptr(corev1.ProtocolUDP), Port: ptr(int32(8080))}},
 	}
 }
 
@@ -185,14 +229,24 @@ func (h *host) update(s *corev1.Service, pods ...*pod) {
 	for _, p := range pods {
 		eps = append(eps, ready(p))
 	}
-	h.proxy.Update([]*corev1.Service{s}, []*discoveryv1.EndpointSlice{slice(eps...)})
+	h.set(s, slice(eps...))
 }
+
+func entry(s *corev1.Service, slices ...*discoveryv1.EndpointSlice) servicefeed.Entry {
+	return servicefeed.Entry{Name: types.NamespacedName{Namespace: s.Namespace, Name: s.Name}, Service: s, Slices: slices}
+}
+
+func (h *host) set(s *corev1.Service, slices ...*discoveryv1.EndpointSlice) {
+	h.proxy.Update([]servicefeed.Entry{entry(s, slices...)})
+}
+
+func (h *host) remove(s *corev1.Service) { h.proxy.Update([]servicefeed.Entry{{Name: entry(s).Name}}) }
 
 func dial(t *testing.T, from *nstest.NS, addr string) (*net.TCPConn, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	c, err := from.Dial(ctx, "tcp4", addr)
+	c, err := from.Dial(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +278,7 @@ func wantAnswer(t *testing.T, from *nstest.NS, addr, want string) {
 // serveDatagrams answers each datagram as serveNames does a connection.
 func (p *pod) serveDatagrams(t *testing.T) {
 	t.Helper()
-	c := p.ListenPacket(t, ":8080")
+	c := p.ListenPacket(t, netip.AddrPortFrom(p.addr, 8080).String())
 	var task sync.WaitGroup
 	task.Go(func() {
 		buf := make([]byte, 1<<16)

@@ -1,88 +1,122 @@
 package proxy
 
 import (
-	"context"
-	"errors"
-	"net"
 	"net/netip"
-	"syscall"
-	"time"
+	"slices"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/holt-project/holt/internal/rawip"
 )
 
 const (
-	// A first attempt is short, because another backend may be well; a second, for those that were only slow,
-	// bridges two lost packets of a handshake.
-	firstDial  = time.Second
-	secondDial = 4 * time.Second
-	// dialTotal bounds how long a client waits for any backend.
-	dialTotal = 15 * time.Second
-
 	// The kernel of a pod takes its own source ports from 32768 up. The proxy speaks with the pod's address from
 	// below, so that the two never choose the same port for the same peer.
 	firstPort, lastPort = 1024, 32767
 	portTries           = 64
 )
 
-// keepAlive finds peers that are gone within about a minute and a half.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 6}
+// gateway returns the first address of the node's pod subnet in an address' family. It belongs to the node.
+func (c *Config) gateway(like netip.Addr) netip.Addr { return c.PodCIDRs.For(like).Addr() }
 
-// keepsClient reports whether the backend can be dialled from the client's own address, which needs that the
-// answers come back through this node.
+// subnetOf returns the pod subnet that an address of the cluster's range lies in. All nodes' subnets have one size.
+func (c *Config) subnetOf(ip netip.Addr) netip.Prefix {
+	return netip.PrefixFrom(ip, c.PodCIDRs.For(ip).Bits()).Masked()
+}
+
+// isInside reports whether a client is this node or one of its pods.
+func (c *Config) isInside(client netip.Addr) bool {
+	return c.PodCIDRs.Contains(client) || slices.Contains(c.NodeIPs, client)
+}
+
+// clientOf returns the client's address. The node's programs get the node's address, whichever source they have used.
+// It returns false for the proxy's own dial, which would otherwise go round for ever.
+func (c *Config) clientOf(from, to netip.AddrPort) (netip.Addr, bool) {
+	ip := from.Addr()
+	switch {
+	case ip == c.gateway(ip):
+		return c.NodeIPs.For(ip), from.Port() > lastPort || from.Port() < firstPort
+	case ip.IsLoopback(), ip == to.Addr(), c.ServiceCIDRs.Contains(ip):
+		return c.NodeIPs.For(ip), true
+	}
+	return ip, true
+}
+
+// keepsClient reports whether the backend can be dialled from the client's own address. The answers must then pass
+// this node.
 //
 //	client               backend               answers
-//	pod of this node     any pod but itself    to the pod's node, which is this one: kept
-//	anybody else         pod of this node      leave the pod by its link to this node: kept
-//	anybody else         elsewhere             go straight to the client, which does not expect them: not kept
+//	pod of this node     any pod but itself    go to the pod's node, which is this one: kept
+//	other machine        pod of this node      leave the pod by its link to this node: kept
+//	other machine        elsewhere             go straight to the client: not kept, but see tunnels
 //	pod                  itself                never leave the pod: not kept
 //	pod                  not a pod             may not know the way to a pod: not kept
 //	this node            any                   it is the node's address anyway
 func (c *Config) keepsClient(client, backend netip.Addr) bool {
 	switch {
-	case client == backend, client == c.NodeIP, !client.IsGlobalUnicast(), c.ServiceCIDR.Contains(client):
+	case client == backend:
 		return false
-	case c.PodCIDR.Contains(client):
-		return c.ClusterCIDR.Contains(backend)
+	case c.PodCIDRs.Contains(client):
+		return c.ClusterCIDRs.Contains(backend)
 	}
-	return c.PodCIDR.Contains(backend)
+	return c.PodCIDRs.Contains(backend) && client.IsGlobalUnicast() && !slices.Contains(c.NodeIPs, client)
+}
+
+// dialer opens the sockets to backends. It does not wait for handshakes.
+type dialer struct {
+	cfg   *Config
+	table *table
+	port  atomic.Uint32 // goes round, so that a source port is used again as late as possible
 }
 
 // dial connects to a backend, from the client's own address where that can be kept.
-func (p *Proxy) dial(ctx context.Context, proto protocol, d net.Dialer, client netip.Addr, to netip.AddrPort) (net.Conn, error) {
-	var conn net.Conn
-	enter := func() (err error) {
-		conn, err = d.DialContext(ctx, proto.network(), to.String())
-		return err
+func (d *dialer) dial(client netip.Addr, backend destination) (fd int, err error) {
+	switch ip := backend.addr.Addr(); {
+	case d.cfg.keepsClient(client, ip):
+		fd, _, err = d.dialFrom(client, backend)
+	case d.table.intercepts(backend):
+		// A pod in the host's network may listen there. If it does not, clientOf recognises this source.
+		fd, _, err = d.dialFrom(d.cfg.gateway(ip), backend)
+	default:
+		fd, err = d.open(netip.AddrPort{}, backend)
 	}
-	if !p.cfg.keepsClient(client, to.Addr()) {
-		err := p.cfg.Enter(enter)
-		return conn, err
-	}
-	d.Control = asClient[proto]
-	for try := 1; ; try++ {
-		from := netip.AddrPortFrom(client, p.sourcePort())
-		if d.LocalAddr = net.TCPAddrFromAddrPort(from); proto == udp {
-			d.LocalAddr = net.UDPAddrFromAddrPort(from)
-		}
-		err := p.cfg.Enter(enter)
-		inUse := errors.Is(err, unix.EADDRINUSE) || errors.Is(err, unix.EADDRNOTAVAIL)
-		if !inUse || try == portTries {
-			return conn, err
-		}
-	}
+	return fd, err
 }
 
-// sourcePort goes round, so that a port is used again as late as possible: the peer may still remember it.
-func (p *Proxy) sourcePort() uint16 {
-	return uint16(firstPort + p.port.Add(1)%(lastPort-firstPort+1))
+func (d *dialer) dialFrom(source netip.Addr, to destination) (fd int, from netip.AddrPort, err error) {
+	for range portTries {
+		from = netip.AddrPortFrom(source, uint16(firstPort+d.port.Add(1)%(lastPort-firstPort+1)))
+		if fd, err = d.open(from, to); err != unix.EADDRINUSE && err != unix.EADDRNOTAVAIL {
+			break
+		}
+	}
+	return fd, from, err
 }
 
-// asClient prepares a socket that speaks with a client's address. TCP connections to different backends may share a
-// source port. With UDP that would let one socket take the datagrams of another.
-var asClient = map[protocol]func(_, _ string, raw syscall.RawConn) error{
-	tcp: control(transparent, rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_REUSEADDR, Value: 1}),
-	udp: control(transparent),
+// open lets the kernel choose the source if from is zero.
+func (d *dialer) open(from netip.AddrPort, to destination) (fd int, err error) {
+	switch ip := to.addr.Addr(); {
+	case to.protocol == tcp && from.IsValid():
+		// Connections to different backends may share a source port. UDP sockets would take each other's datagrams.
+		fd, err = openSocket(d.cfg, ip, unix.SOCK_STREAM, tcp, noDelay, transparent(ip), reuseAddr)
+	case to.protocol == tcp:
+		fd, err = openSocket(d.cfg, ip, unix.SOCK_STREAM, tcp, noDelay)
+	case from.IsValid():
+		fd, err = openSocket(d.cfg, ip, unix.SOCK_DGRAM, udp, transparent(ip))
+	default:
+		fd, err = openSocket(d.cfg, ip, unix.SOCK_DGRAM, udp)
+	}
+	if err != nil {
+		return -1, err
+	}
+	if from.IsValid() {
+		err = bind(fd, from)
+	}
+	if err == nil {
+		err = connect(fd, to.addr)
+	}
+	if err != nil {
+		closeFD(fd)
+		return -1, err
+	}
+	return fd, nil
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/dualstack"
 )
@@ -22,24 +23,32 @@ import (
 // UpdateHostPorts serves the host ports of the pods that have an address, which addrs gives by UID.
 // If two pods have the same port, the older pod gets it.
 func (p *Proxy) UpdateHostPorts(pods []*corev1.Pod, addrs map[string]dualstack.Addrs) {
-	wanted := map[destination]rule{}
-	for _, pod := range slices.SortedFunc(slices.Values(pods), func(a, b *corev1.Pod) int {
-		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.UID, b.UID))
-	}) {
-		addr, ok := addrs[string(pod.UID)]
-		if !ok || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	var routes []*route
+	counted := map[types.NamespacedName]*stats{}
+	for _, pod := range pods {
+		if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
 			continue
 		}
 		for _, port := range p.cfg.hostPorts(pod) {
-			if _, taken := wanted[port.host]; !taken {
-				wanted[port.host] = rule{
-					service:  fmt.Sprintf("pod %s/%s:%d", pod.Namespace, pod.Name, port.container),
-					backends: []netip.AddrPort{netip.AddrPortFrom(addr[0], port.container)},
-				}
+			addr := addrs[string(pod.UID)].For(port.host.addr.Addr())
+			if !addr.IsValid() {
+				continue
 			}
+			name := types.NamespacedName{Namespace: pod.Namespace, Name: "pod/" + pod.Name}
+			counted[name] = cmp.Or(counted[name], p.hostPortStats[name], &stats{name: name})
+			kind := hostPortRoute
+			if ip := port.host.addr.Addr(); ip.IsGlobalUnicast() && !slices.Contains(p.cfg.NodeIPs, ip) {
+				kind = hostIPRoute
+			}
+			backend := []netip.AddrPort{netip.AddrPortFrom(addr, port.container)}
+			routes = append(routes, &route{to: port.host, kind: kind, created: pod.CreationTimestamp.Time, stats: counted[name],
+				backends: backend, inside: backend, serving: backend})
 		}
 	}
-	p.update(fromHostPort, wanted)
+	p.report(p.table.replace(p.hostPorts, routes))
+	p.hostPorts, p.hostPortStats = routes, counted
 }
 
 type hostPort struct {
@@ -65,10 +74,15 @@ func (c *Config) hostPorts(pod *corev1.Pod) []hostPort {
 	var out []hostPort
 	for _, port := range ports {
 		proto, ok := protocolOf(port.Protocol)
-		ip, err := netip.ParseAddr(cmp.Or(port.HostIP, "0.0.0.0"))
-		// The service range is local to the node too, and no pod may take the traffic of a Service or of DNS.
-		if ok && isPort(port.HostPort) && isPort(port.ContainerPort) && err == nil && ip.Is4() && !c.ServiceCIDR.Contains(ip) {
-			out = append(out, hostPort{destination{proto, netip.AddrPortFrom(ip, uint16(port.HostPort))}, uint16(port.ContainerPort)})
+		if !ok || !isPort(port.HostPort) || !isPort(port.ContainerPort) {
+			continue
+		}
+		for _, nodeIP := range c.NodeIPs {
+			ip, err := netip.ParseAddr(cmp.Or(port.HostIP, dualstack.Unspecified(nodeIP).String()))
+			// The service range is local to the node too, and no pod may take the traffic of a Service or of DNS.
+			if ip = ip.Unmap().WithZone(""); err == nil && ip.Is4() == nodeIP.Is4() && !c.ServiceCIDRs.Contains(ip) {
+				out = append(out, hostPort{destination{proto, netip.AddrPortFrom(ip, uint16(port.HostPort))}, uint16(port.ContainerPort)})
+			}
 		}
 	}
 	return out
@@ -87,13 +101,13 @@ func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 	}
 	for _, l := range listeners {
 		at := l.addr.Addr()
-		if at == listenAddr || p.cfg.ClusterCIDR.Contains(at) { // the proxy's own sockets
+		if slices.Contains(p.listeners, l) || p.cfg.ClusterCIDRs.Contains(at) { // the proxy's own sockets
 			continue
 		}
 		for _, port := range ports {
 			want := port.host.addr
 			if port.host.protocol == l.protocol && want.Port() == l.addr.Port() &&
-				(at.IsUnspecified() || at == want.Addr() || at.Is4() && want.Addr().IsUnspecified()) {
+				(at == netip.IPv6Unspecified() || at == want.Addr() || at == dualstack.Unspecified(want.Addr()) || want.Addr() == dualstack.Unspecified(at)) {
 				return "HostPortInUse", fmt.Sprintf("host port %d/%s is in use: the node itself listens on %s; choose another hostPort or hostIP",
 					want.Port(), l.protocol, l.addr)
 			}

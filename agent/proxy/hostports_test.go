@@ -93,7 +93,7 @@ func TestHostPortAndNodePortShareADestination(t *testing.T) {
 	h.proxy.UpdateHostPorts([]*corev1.Pod{withHostPort("other", h.ip.String(), nodePort, "")}, h.net.Addresses())
 	h.update(service(nil), backend)
 	wantAnswer(t, outside, addr, backend.addr.String()+" saw 192.0.2.99")
-	h.proxy.Update(nil, nil)
+	h.remove(service(nil))
 	wantAnswer(t, outside, addr, other.addr.String()+" saw 192.0.2.99")
 }
 

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const dnsAddr = "10.43.0.53:53"
@@ -31,6 +31,10 @@ func (echoDNS) ServeConn(_ context.Context, c net.Conn) {
 
 func (echoDNS) ServeDatagram(_ context.Context, m []byte) []byte { return bytes.Repeat(m, 41) }
 
+func (echoDNS) AnswerNow(dst, m []byte) ([]byte, bool) {
+	return append(dst, bytes.Repeat(m, 41)...), len(m) < 3
+}
+
 func withDNS(c *proxy.Config) { c.DNS, c.DNSAddr = echoDNS{}, netip.MustParseAddrPort(dnsAddr) }
 
 func serveText(t *testing.T, ns *nstest.NS, addr, text string) net.Listener {
@@ -43,7 +47,7 @@ func serveText(t *testing.T, ns *nstest.NS, addr, text string) net.Listener {
 // exchange sends a datagram from a connected socket, which takes an answer only from the address that it dialled.
 func exchange(t *testing.T, from *nstest.NS, addr string, message []byte) ([]byte, error) {
 	t.Helper()
-	c, err := from.Dial(t.Context(), "udp4", addr)
+	c, err := from.Dial(t.Context(), "udp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +154,7 @@ func TestServerOnTheSameMachine(t *testing.T) {
 	api, endpoints := service(nil), slice(discoveryv1.Endpoint{Addresses: []string{"192.0.2.1"}})
 	api.Namespace, api.Name = "default", "kubernetes"
 	endpoints.Namespace, endpoints.Labels[discoveryv1.LabelServiceName] = api.Namespace, api.Name
-	h.proxy.Update([]*corev1.Service{api}, []*discoveryv1.EndpointSlice{endpoints})
+	h.set(api, endpoints)
 	wantAnswer(t, client.NS, webAddr, "server")
 	wantAnswer(t, h.NS, webAddr, "server")
 }
@@ -171,22 +175,32 @@ func TestManyServicesCostNoSockets(t *testing.T) {
 	h, _ := oneHost(t, func(c *proxy.Config) { counter.Interceptor, c.Interceptor = c.Interceptor, &counter })
 	client, server := h.pod(t, "client"), h.pod(t, "server")
 	server.serveNames(t)
-	var services []*corev1.Service
-	var endpoints []*discoveryv1.EndpointSlice
-	for i := range 5000 {
-		s, e := service(nil), slice(ready(server))
-		s.Name, s.Spec.ClusterIP, s.Spec.ClusterIPs, s.Spec.Ports[0].NodePort = fmt.Sprint("web", i), fmt.Sprintf("10.43.%d.%d", 1+i/250, i%250), nil, 0
-		e.Labels[discoveryv1.LabelServiceName] = s.Name
-		services, endpoints = append(services, s), append(endpoints, e)
+	const count = 10000
+	var entries []servicefeed.Entry
+	for i := range count {
+		s := service(nil)
+		s.Name, s.Spec.ClusterIP, s.Spec.ClusterIPs = fmt.Sprint("web", i), fmt.Sprintf("10.43.%d.%d", 1+i/250, i%250), nil
+		s.Spec.Ports, s.Spec.Ports[0].NodePort = s.Spec.Ports[:1], 0
+		entries = append(entries, entry(s, slice(ready(server))))
 	}
-	before := openSockets(t)
-	h.proxy.Update(services, endpoints)
-	h.proxy.Update(services[1:], endpoints)
-	if after := openSockets(t); after > before || counter.changes != 5001 {
-		t.Errorf("%d new sockets and %d changes of the set; want 0 and 5001", after-before, counter.changes)
+	before, rules := openSockets(t), h.Shell(t, "nft list ruleset")
+	counter.changes = 0
+	h.proxy.Update(entries)
+	h.proxy.Update(entries[:10])
+	h.remove(entries[0].Service)
+	if after := openSockets(t); after > before || counter.changes != count+1 {
+		t.Errorf("%d new sockets and %d changes of the set; want 0 and %d", after-before, counter.changes, count+1)
 	}
-	wantRefused(t, client.NS, services[0].Spec.ClusterIP+":80")
-	for i := 99; i < len(services); i += 100 {
-		wantAnswer(t, client.NS, services[i].Spec.ClusterIP+":80", fmt.Sprintf("%s saw %s", server.addr, client.addr))
+	wantRefused(t, client.NS, entries[0].Service.Spec.ClusterIP+":80")
+	for i := 99; i < count; i += 100 {
+		wantAnswer(t, client.NS, entries[i].Service.Spec.ClusterIP+":80", server.saw(client.addr))
+	}
+	for i := range entries {
+		entries[i].Service = nil
+	}
+	h.proxy.Update(entries)
+	h.awaitMetric(t, "connections_total shop web99", 0)
+	if left := h.Shell(t, "nft list ruleset"); len(left) != len(rules) { // a set has no order
+		t.Errorf("deleted Services are left in the kernel:\n%.2000s", left)
 	}
 }

@@ -16,16 +16,12 @@ const (
 )
 
 // hints are those of the endpoint for this node, and for its zone.
-func (c *Config) hints(e *discoveryv1.Endpoint) (node, zone hint) {
+func hints(e *discoveryv1.Endpoint, ourNode, ourZone string) (node, zone hint) {
 	if e.Hints == nil {
 		return unhinted, unhinted
 	}
-	ours := ""
-	if c.Zone != nil {
-		ours = c.Zone()
-	}
-	return hintOf(e.Hints.ForNodes, func(n discoveryv1.ForNode) bool { return n.Name == c.Node }),
-		hintOf(e.Hints.ForZones, func(z discoveryv1.ForZone) bool { return z.Name == ours })
+	return hintOf(e.Hints.ForNodes, func(n discoveryv1.ForNode) bool { return n.Name == ourNode }),
+		hintOf(e.Hints.ForZones, func(z discoveryv1.ForZone) bool { return z.Name == ourZone })
 }
 
 func hintOf[T any](names []T, ours func(T) bool) hint {

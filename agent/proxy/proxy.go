@@ -2,173 +2,207 @@ package proxy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
-
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// Bounds of what DNS clients can make the proxy hold. They are apart from MaxConns, so DNS works on a full proxy.
-const maxQueries, maxDNSConns = 4096, 1024
+// These bounds are apart from MaxConns, so DNS and health checks work on a full proxy.
+const maxQueries, maxDNSConns, maxHealthChecks, maxProbes = 4096, 1024, 256, 64
 
-// Interceptor makes the kernel steer destinations to the proxy. *network.Network implements it.
+// Interceptor makes the kernel steer destinations to the proxy. *network.Network implements and documents it.
+// After an error it completes the change by itself.
 type Interceptor interface {
 	SetListeners(tcp, udp netip.AddrPort) error
-	// Intercept may be given destinations that it has already. After an error it completes the change by itself.
 	Intercept(protocol uint8, add, remove []netip.AddrPort) error
+	Expose(protocol uint8, set map[netip.AddrPort][]netip.Prefix, remove []netip.AddrPort) error
+	Reserve(add, remove []netip.Addr) error
 }
 
 // DNS is the cluster's name server. *dns.Server implements it.
 type DNS interface {
 	// ServeConn answers a TCP client until the client or ctx ends, and closes the connection.
 	ServeConn(ctx context.Context, conn net.Conn)
+	// AnswerNow appends the answer to a UDP message to dst. It returns false if it would have to wait.
+	AnswerNow(dst, message []byte) (answer []byte, ok bool)
 	// ServeDatagram returns the answer to a UDP message, or nil.
 	ServeDatagram(ctx context.Context, message []byte) []byte
 }
 
-// Config describes the node that the proxy serves.
+// Config describes the node that the proxy serves. The lists have one element for each IP family.
 type Config struct {
-	Node   string
-	NodeIP netip.Addr
-	// PodCIDR is this node's part of ClusterCIDR, which holds all pods.
-	PodCIDR, ClusterCIDR, ServiceCIDR netip.Prefix
-	// NodePorts says whether node ports are served, on NodeIP.
-	NodePorts bool
-	// NodeAddrs gives the addresses of all nodes as known now. It may be nil.
-	NodeAddrs func() []netip.Addr
-	// Zone gives the zone that the node is in now, empty if in none. It may be nil.
-	Zone func() string
+	Node    string
+	NodeIPs dualstack.Addrs
+	// PodCIDRs are this node's parts of ClusterCIDRs, which hold all pods.
+	PodCIDRs, ClusterCIDRs, ServiceCIDRs dualstack.Prefixes
+	// Nodes returns all nodes. See UpdateNodes. It may be nil.
+	Nodes func() []*corev1.Node
+	// Secret is known to the cluster's machines only. Without it the proxy has no tunnels.
+	Secret []byte
 	// Interceptor is required.
 	Interceptor Interceptor
 	// DNS gets the traffic to DNSAddr, even if a Service has that address. Both may be zero.
 	DNS     DNS
 	DNSAddr netip.AddrPort
-	// MaxConns bounds the connections relayed at once, and the UDP clients too; those above are reset or dropped. Zero means as many as the
-	// process' limit of open files allows.
+	// Permits decides whether a client may reach a backend. It is called concurrently, for each dial and each
+	// datagram, and must not block. Nil permits everything.
+	Permits func(client netip.Addr, protocol uint8, backend netip.AddrPort) bool
+	// Changed gets the new backends of a destination before clients do. An unspecified address means all addresses
+	// of the node. Calls do not overlap, and must not modify the list or call the proxy. It may be nil.
+	Changed func(protocol uint8, destination netip.AddrPort, backends []netip.AddrPort)
+	// MaxConns bounds the TCP connections and UDP sessions. Zero derives it from the limit of open files.
 	MaxConns int
+	// Loops is the number of event loops for TCP. Zero means DefaultLoops.
+	Loops int
 	// Enter runs f on a thread of the network namespace to serve. Nil means the process' own.
 	Enter func(f func() error) error
 }
 
+// DefaultLoops leaves half of the cores to the pods whose traffic the loops relay.
+func DefaultLoops() int { return min(max(runtime.GOMAXPROCS(0)/2, 1), 16) }
+
+func (c *Config) setDefaults() {
+	if c.Enter == nil {
+		c.Enter = func(f func() error) error { return f() }
+	}
+	if c.Nodes == nil {
+		c.Nodes = func() []*corev1.Node { return nil }
+	}
+	if c.Permits == nil {
+		c.Permits = func(netip.Addr, uint8, netip.AddrPort) bool { return true }
+	}
+	if c.Loops <= 0 {
+		c.Loops = DefaultLoops()
+	}
+	if c.MaxConns <= 0 {
+		// A connection has two sockets. Half of the files stay for the rest of the agent.
+		limit := unix.Rlimit{Cur: 4096}
+		_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit)
+		c.MaxConns = int(min(limit.Cur/4, 1<<18))
+	}
+}
+
+// dataPath is the state that the TCP loops and the UDP relays share.
+type dataPath struct {
+	cfg      Config
+	table    table
+	dialer   dialer
+	tunnels  tunnels
+	failures failures
+	limiter  limiter
+	warnings throttledLog
+}
+
 // Proxy relays the connections of Services and host ports. Make it with Start.
 type Proxy struct {
-	cfg       Config
-	log       *slog.Logger
-	sockets   sockets
-	frontends frontends
+	dataPath
+	log          *slog.Logger
+	cancel       context.CancelFunc
+	tasks        sync.WaitGroup
+	healthChecks *handlers
+	listeners    []destination
 
-	ctx    context.Context // ends with Close; every relay hangs on it
-	cancel context.CancelFunc
-	tasks  sync.WaitGroup // the listeners' loops and relays
-	port   atomic.Uint32  // see sourcePort
-	logged atomic.Int64   // see mayLog
-
-	relays, queries, dnsConns semaphore
+	updating         sync.Mutex // guards what follows, and orders the changes of the table
+	topology         topology
+	services         map[types.NamespacedName]*service
+	reserved         map[netip.Addr]int
+	hostPorts, local []*route
+	hostPortStats    map[types.NamespacedName]*stats
 }
 
-// semaphore bounds the goroutines of one kind.
-type semaphore chan struct{}
-
-func (s semaphore) tryAcquire() bool {
-	select {
-	case s <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-func (s semaphore) release() { <-s }
-
-// Start opens the listeners. The proxy serves only DNS until Update or UpdateHostPorts. The caller ends it with Close.
+// Start opens the listeners. The caller ends the proxy with Close.
 func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
-	if cfg.Enter == nil {
-		cfg.Enter = func(f func() error) error { return f() }
-	}
-	if cfg.MaxConns <= 0 {
-		cfg.MaxConns = connsByFiles()
-	}
+	cfg.setDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &Proxy{
-		cfg: cfg, log: log, ctx: ctx, cancel: cancel,
-		frontends: frontends{interceptor: cfg.Interceptor, byOrigin: [2]map[destination]*frontend{{}, {}}},
-		relays:    make(semaphore, cfg.MaxConns), queries: make(semaphore, maxQueries), dnsConns: make(semaphore, maxDNSConns),
+	p := &Proxy{log: log, cancel: cancel, services: map[types.NamespacedName]*service{}, reserved: map[netip.Addr]int{}}
+	p.dataPath = dataPath{
+		cfg:      cfg,
+		table:    table{cfg: &p.cfg, routes: map[destination][]*route{}},
+		dialer:   dialer{cfg: &p.cfg, table: &p.table},
+		tunnels:  tunnels{cfg: &p.cfg, dialer: &p.dialer, key: tunnelKey(cfg.Secret), probes: p.newHandlers(ctx, maxProbes), log: log},
+		failures: failures{until: map[destination]time.Duration{}},
+		limiter:  limiter{limit: int64(cfg.MaxConns), log: &p.warnings},
+		warnings: throttledLog{log: log},
 	}
-	p.port.Store(randomUint32())
-	err := cfg.Enter(func() error { return p.sockets.open(ctx) })
+	p.tunnels.stats.name.Name = "(tunnel)"
+	p.dialer.port.Store(rand.Uint32())
+	p.healthChecks = p.newHandlers(ctx, maxHealthChecks)
+	p.UpdateNodes()
+	err := p.listen(ctx)
 	if err == nil {
-		err = cfg.Interceptor.SetListeners(addrPortOf(p.sockets.tcp.Addr()), addrPortOf(p.sockets.udp.LocalAddr()))
-	}
-	if err == nil && cfg.DNS != nil {
-		dns := []netip.AddrPort{cfg.DNSAddr}
-		err = errors.Join(cfg.Interceptor.Intercept(uint8(tcp), dns, nil), cfg.Interceptor.Intercept(uint8(udp), dns, nil))
+		err = p.table.replace(nil, p.fixedRoutes(ctx))
 	}
 	if err != nil {
 		p.Close()
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
-	p.tasks.Go(p.accept)
-	p.tasks.Go(p.receive)
 	return p, nil
 }
 
-// connsByFiles leaves a quarter of the files to the rest of the process. A relay has two sockets and, for
-// splice, two pipes of two ends.
-func connsByFiles() int {
-	const perRelay, fallback, most = 6, 1024, 1 << 17
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
-		return fallback
+func (p *Proxy) newHandlers(ctx context.Context, limit int) *handlers {
+	return &handlers{ctx: ctx, tasks: &p.tasks, slots: make(chan struct{}, limit)}
+}
+
+// listen starts the TCP loops and the UDP relays. They close their sockets when ctx ends.
+func (p *Proxy) listen(ctx context.Context) error {
+	var addrs []netip.AddrPort
+	for _, ip := range p.cfg.NodeIPs {
+		addrs = append(addrs, netip.AddrPortFrom(listenAddrs.For(ip), 0))
 	}
-	return int(min(limit.Cur/4*3/perRelay, most))
-}
-
-// Update takes all Services and their endpoints, and changes the destinations and backends that differ.
-func (p *Proxy) Update(services []*corev1.Service, slices []*discoveryv1.EndpointSlice) {
-	p.update(fromService, p.cfg.rules(services, slices))
-}
-
-func (p *Proxy) update(o origin, wanted map[destination]rule) {
-	if err := p.frontends.update(o, wanted); err != nil {
-		p.log.Warn("a change of Services or host ports is delayed", "error", err)
+	for range p.cfg.Loops {
+		l, err := newLoop(&p.dataPath, addrs)
+		if err != nil {
+			return fmt.Errorf("listen for TCP: %w", err)
+		}
+		p.tasks.Go(func() { l.run(ctx) })
 	}
-}
-
-// frontendOf returns the frontend of the address that a client sent to, or nil.
-func (p *Proxy) frontendOf(proto protocol, to netip.AddrPort) *frontend {
-	return p.frontends.find(destination{proto, to}, !p.cfg.ServiceCIDR.Contains(to.Addr()))
-}
-
-// spawn runs f in a goroutine if the semaphore has room.
-func (p *Proxy) spawn(s semaphore, f func()) bool {
-	if !s.tryAcquire() {
-		return false
+	queries := p.newHandlers(ctx, maxQueries)
+	for _, addr := range addrs {
+		socket, err := openDatagramSocket(&p.cfg, addr.Addr())
+		if err != nil {
+			return fmt.Errorf("listen for UDP: %w", err)
+		}
+		p.listeners = append(p.listeners, destination{tcp, addr}, destination{udp, socket.addr})
+		relay := &udpRelay{dataPath: &p.dataPath, socket: socket, queries: queries, sessions: map[sessionKey]*session{}}
+		p.tasks.Go(func() { relay.run(ctx) })
+		if err := p.cfg.Interceptor.SetListeners(addr, socket.addr); err != nil {
+			return err
+		}
 	}
-	p.tasks.Go(func() {
-		defer s.release()
-		f()
-	})
-	return true
+	return nil
 }
 
-// mayLog allows one log line a second to what clients can cause at any rate.
-func (p *Proxy) mayLog() bool {
-	last, now := p.logged.Load(), time.Now().UnixNano()
-	return now-last >= int64(time.Second) && p.logged.CompareAndSwap(last, now)
+func (p *Proxy) fixedRoutes(ctx context.Context) []*route {
+	var routes []*route
+	if p.cfg.DNS != nil {
+		routes = append(routes,
+			&route{to: destination{tcp, p.cfg.DNSAddr}, kind: dnsRoute, stats: &stats{}, serve: p.newHandlers(ctx, maxDNSConns).of(p.cfg.DNS.ServeConn)},
+			&route{to: destination{udp, p.cfg.DNSAddr}, kind: dnsRoute, stats: &stats{}})
+	}
+	if len(p.cfg.Secret) == 0 {
+		return routes
+	}
+	for _, subnet := range p.cfg.PodCIDRs {
+		for _, proto := range []protocol{tcp, udp} {
+			routes = append(routes, &route{to: tunnelEnd(proto, subnet), kind: tunnelRoute, stats: &p.tunnels.stats})
+		}
+	}
+	return routes
 }
 
 // Close stops listening, resets all relayed connections and waits for the goroutines. It may be repeated.
 func (p *Proxy) Close() {
-	p.sockets.close()
 	p.cancel()
 	p.tasks.Wait()
 }

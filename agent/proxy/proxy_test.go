@@ -22,7 +22,7 @@ import (
 const webAddr = clusterIP + ":80"
 
 func TestClientAddressSurvives(t *testing.T) {
-	a, b, outside := twoHosts(t)
+	a, b, outside := twoHosts(t, nil)
 	client, near, far := a.pod(t, "client"), a.pod(t, "near"), b.pod(t, "far")
 	near.serveNames(t)
 	far.serveNames(t)
@@ -39,8 +39,8 @@ func TestClientAddressSurvives(t *testing.T) {
 	t.Run("backend on another node", func(t *testing.T) {
 		a.update(service(nil), far)
 		wantAnswer(t, client.NS, webAddr, fmt.Sprintf("%s saw %s", far.addr, client.addr))
-		wantAnswer(t, outside, port, far.addr.String()+" saw 192.0.2.1")
-		wantAnswer(t, b.NS, port, far.addr.String()+" saw 192.0.2.1")
+		wantAnswer(t, outside, port, far.saw(outsideIP))
+		wantAnswer(t, b.NS, port, far.saw(b.ip))
 	})
 	t.Run("a pod that reaches itself", func(t *testing.T) {
 		a.update(service(nil), near)
@@ -55,7 +55,7 @@ func TestClientAddressSurvives(t *testing.T) {
 }
 
 func TestSwapUnderLoadLosesNothing(t *testing.T) {
-	a, b, _ := twoHosts(t)
+	a, b, _ := twoHosts(t, nil)
 	client := a.pod(t, "client")
 	pods := []*pod{a.pod(t, "one"), b.pod(t, "two"), a.pod(t, "three"), b.pod(t, "four")}
 	for _, p := range pods {
@@ -103,24 +103,14 @@ func TestRemovedBackendDrains(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	echo := func(text string) {
-		t.Helper()
-		buf := make([]byte, len(text))
-		if _, err := io.WriteString(c, text); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.ReadFull(c, buf); err != nil || string(buf) != text {
-			t.Fatalf("echo of %q: got %q, %v", text, buf, err)
-		}
-	}
-	echo("before")
+	wantEcho(t, c, "before")
 	h.update(service(nil), young)
 	for range 10 {
 		wantAnswer(t, client.NS, webAddr, fmt.Sprintf("%s saw %s", young.addr, client.addr))
 	}
-	echo("after the backend left the set")
-	h.proxy.Update(nil, nil)
-	echo("after the service was deleted")
+	wantEcho(t, c, "after the backend left the set")
+	h.remove(service(nil))
+	wantEcho(t, c, "after the service was deleted")
 	if _, err := ask(t, client.NS, webAddr); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a deleted service: got %v, want refused", err)
 	}
@@ -188,8 +178,8 @@ func TestLoadIsSpreadAndAffinityKept(t *testing.T) {
 
 // Hints keep traffic near as long as every ready endpoint has one and somebody is near.
 func TestTrafficStaysNear(t *testing.T) {
-	zone := ""
-	h, _ := oneHost(t, func(c *proxy.Config) { c.Zone = func() string { return zone } })
+	nodes := allNodes()
+	h, _ := oneHost(t, func(c *proxy.Config) { c.Nodes = func() []*corev1.Node { return nodes } })
 	client, near, far := h.pod(t, "client"), h.pod(t, "near"), h.pod(t, "far")
 	near.serveNames(t)
 	far.serveNames(t)
@@ -213,10 +203,11 @@ func TestTrafficStaysNear(t *testing.T) {
 		{"one without a hint", "east", hints("east", ""), nil, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			zone = c.zone
 			a, b := ready(near), ready(far)
 			a.Hints, b.Hints = c.near, c.far
-			h.proxy.Update([]*corev1.Service{service(nil)}, []*discoveryv1.EndpointSlice{slice(a, b)})
+			h.set(service(nil), slice(a, b))
+			nodes[0].Labels = map[string]string{corev1.LabelTopologyZone: c.zone}
+			h.proxy.UpdateNodes()
 			seen := map[string]bool{}
 			for range 4 {
 				got, err := ask(t, client.NS, webAddr)
@@ -346,23 +337,22 @@ func TestWhichEndpointsGetTraffic(t *testing.T) {
 			[]discoveryv1.Endpoint{at(one.addr.String(), elsewhere), ready(two)}, webAddr, two.addr.String()},
 		"internal policy local, none here": {func(s *corev1.Service) { s.Spec.InternalTrafficPolicy = &local },
 			[]discoveryv1.Endpoint{at(one.addr.String(), elsewhere)}, webAddr, ""},
-		"external policy local": {func(s *corev1.Service) { s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal },
-			[]discoveryv1.Endpoint{at(one.addr.String(), elsewhere)}, port, ""},
 		"another proxy's": {func(s *corev1.Service) { s.Labels = map[string]string{"service.kubernetes.io/service-proxy-name": "x"} },
 			[]discoveryv1.Endpoint{ready(one)}, port, ""},
-		"headless":   {func(s *corev1.Service) { s.Spec.ClusterIP = "None" }, []discoveryv1.Endpoint{ready(one)}, port, ""},
-		"loopback":   {nil, []discoveryv1.Endpoint{at("127.0.0.1", nil)}, webAddr, ""},
-		"link-local": {nil, []discoveryv1.Endpoint{at("169.254.1.1", nil)}, webAddr, ""},
-		"metadata":   {nil, []discoveryv1.Endpoint{at("169.254.169.254", nil)}, webAddr, ""},
-		"the node":   {nil, []discoveryv1.Endpoint{at("192.0.2.1", nil)}, webAddr, ""},
-		"a service":  {nil, []discoveryv1.Endpoint{at("10.43.0.1", nil)}, webAddr, ""},
-		"nonsense":   {nil, []discoveryv1.Endpoint{at("", nil), at("host.example", nil), {}}, webAddr, ""},
+		"headless":    {func(s *corev1.Service) { s.Spec.ClusterIP = "None" }, []discoveryv1.Endpoint{ready(one)}, port, ""},
+		"loopback":    {nil, []discoveryv1.Endpoint{at("127.0.0.1", nil)}, webAddr, ""},
+		"link-local":  {nil, []discoveryv1.Endpoint{at("169.254.1.1", nil)}, webAddr, ""},
+		"metadata":    {nil, []discoveryv1.Endpoint{at("169.254.169.254", nil)}, webAddr, ""},
+		"the node":    {nil, []discoveryv1.Endpoint{at("192.0.2.1", nil)}, webAddr, ""},
+		"its gateway": {nil, []discoveryv1.Endpoint{at("10.42.1.0", nil)}, webAddr, ""},
+		"a service":   {nil, []discoveryv1.Endpoint{at("10.43.0.1", nil)}, webAddr, ""},
+		"nonsense":    {nil, []discoveryv1.Endpoint{at("", nil), at("host.example", nil), {}}, webAddr, ""},
 		"a pod in the node's network": {nil, []discoveryv1.Endpoint{at("192.0.2.1", func(e *discoveryv1.Endpoint) {
 			e.TargetRef = &corev1.ObjectReference{Kind: "Pod", Name: "ingress"}
 		})}, webAddr, "the node"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h.proxy.Update([]*corev1.Service{service(test.service)}, []*discoveryv1.EndpointSlice{slice(test.endpoints...)})
+			h.set(service(test.service), slice(test.endpoints...))
 			from := client.NS
 			if test.addr == port {
 				from = outside

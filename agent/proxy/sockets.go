@@ -1,120 +1,71 @@
 package proxy
 
 import (
-	"cmp"
-	"context"
-	"encoding/binary"
-	"errors"
-	"io"
-	"net"
+	"fmt"
 	"net/netip"
-	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/rawip"
 )
 
-// datagramBuffer is the size of the socket buffers that all UDP Services and DNS share.
-const datagramBuffer = 4 << 20
+// listenAddrs are the addresses of the listeners. The kernel chooses the ports.
+var listenAddrs = dualstack.Addrs{netip.AddrFrom4([4]byte{127, 0, 0, 72}), netip.IPv6Loopback()}
 
-// listenAddr is a loopback address that only the proxy uses. The kernel chooses the ports.
-var listenAddr = netip.AddrFrom4([4]byte{127, 0, 0, 72})
+var (
+	noDelay   = rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_NODELAY, Value: 1}
+	reuseAddr = rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_REUSEADDR, Value: 1}
+	reusePort = rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_REUSEPORT, Value: 1}
+	// keepAlive finds a lost peer within a minute and a half.
+	keepAlive = []rawip.Option{
+		{Level: unix.SOL_TCP, Name: unix.TCP_KEEPIDLE, Value: 30},
+		{Level: unix.SOL_TCP, Name: unix.TCP_KEEPINTVL, Value: 10},
+		{Level: unix.SOL_TCP, Name: unix.TCP_KEEPCNT, Value: 6},
+		{Level: unix.SOL_SOCKET, Name: unix.SO_KEEPALIVE, Value: 1},
+	}
+)
 
-// transparent lets a socket receive for, and speak with, addresses that it is not bound to.
-var transparent = rawip.Option{Level: unix.SOL_IP, Name: unix.IP_TRANSPARENT, Value: 1}
-
-// control makes the Control function of a net.Dialer or a net.ListenConfig.
-func control(options ...rawip.Option) func(_, _ string, raw syscall.RawConn) error {
-	return func(_, _ string, raw syscall.RawConn) error { return rawip.SetOptions(raw, options...) }
+// transparent lets a socket of the address' family receive for, and send from, addresses that the node does not have.
+func transparent(like netip.Addr) rawip.Option {
+	if like.Is4() {
+		return rawip.Option{Level: unix.SOL_IP, Name: unix.IP_TRANSPARENT, Value: 1}
+	}
+	return rawip.Option{Level: unix.SOL_IPV6, Name: unix.IPV6_TRANSPARENT, Value: 1}
 }
 
-// sockets are the proxy's side towards clients.
-type sockets struct {
-	tcp *net.TCPListener
-	udp *net.UDPConn
-	// replies sends UDP answers. A UDP socket cannot: binding a Service's address fails beside a wildcard listener.
-	replies *net.IPConn
-	opened  []io.Closer
-}
-
-// open runs in the namespace to serve. The caller calls close also after an error.
-func (s *sockets) open(ctx context.Context) error {
-	anyPort := netip.AddrPortFrom(listenAddr, 0).String()
-	// Accepted connections inherit the listener's keep-alive, which saves four system calls for each.
-	config := net.ListenConfig{KeepAlive: -1, Control: control(transparent,
-		rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_KEEPALIVE, Value: 1},
-		rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_KEEPIDLE, Value: int(keepAlive.Idle / time.Second)},
-		rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_KEEPINTVL, Value: int(keepAlive.Interval / time.Second)},
-		rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_KEEPCNT, Value: keepAlive.Count})}
-	config.SetMultipathTCP(false)
-	listener, err := config.Listen(ctx, tcp.network(), anyPort)
-	if err != nil {
+// openSocket returns a non-blocking socket of the address' family, in the namespace that the proxy serves.
+func openSocket(cfg *Config, like netip.Addr, kind int, proto protocol, options ...rawip.Option) (int, error) {
+	fd := -1
+	err := cfg.Enter(func() (err error) {
+		fd, err = unix.Socket(familyOf(like), kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, int(proto))
 		return err
+	})
+	if err == nil {
+		err = rawip.SetDescriptorOptions(fd, options...)
 	}
-	s.tcp, s.opened = listener.(*net.TCPListener), append(s.opened, listener)
+	if err != nil && fd >= 0 {
+		closeFD(fd)
+	}
+	return fd, err
+}
 
-	config.Control = control(transparent,
-		rawip.Option{Level: unix.SOL_IP, Name: unix.IP_RECVORIGDSTADDR, Value: 1},
-		rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_RCVBUFFORCE, Value: datagramBuffer})
-	conn, err := config.ListenPacket(ctx, udp.network(), anyPort)
+// openBound returns a transparent socket at addr, and the address with the port that it got.
+func openBound(cfg *Config, addr netip.AddrPort, kind int, proto protocol, options ...rawip.Option) (fd int, bound netip.AddrPort, err error) {
+	if fd, err = openSocket(cfg, addr.Addr(), kind, proto, append(options, transparent(addr.Addr()))...); err != nil {
+		return -1, addr, err
+	}
+	if err = bind(fd, addr); err == nil {
+		bound, err = localAddr(fd)
+	}
 	if err != nil {
-		return err
+		closeFD(fd)
+		return -1, addr, fmt.Errorf("bind %s: %w", addr, err)
 	}
-	s.udp, s.opened = conn.(*net.UDPConn), append(s.opened, conn)
-
-	// A raw socket gets a copy of every UDP packet to its address, so it is bound to an address without traffic.
-	config.Control = control(transparent, rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_SNDBUFFORCE, Value: datagramBuffer})
-	if conn, err = config.ListenPacket(ctx, "ip4:17", listenAddr.String()); err != nil {
-		return err
-	}
-	s.replies, s.opened = conn.(*net.IPConn), append(s.opened, conn)
-	return nil
+	return fd, bound, nil
 }
 
-func (s *sockets) close() {
-	for _, c := range s.opened {
-		_ = c.Close()
-	}
-}
-
-// receive reads a datagram, and the addresses that it was sent from and to.
-func (s *sockets) receive(buf []byte) (int, flowKey, error) {
-	var message [64]byte // IP_ORIGDSTADDR is the only control message
-	n, size, _, client, err := s.udp.ReadMsgUDPAddrPort(buf, message[:])
-	if err != nil {
-		return 0, flowKey{}, err
-	}
-	if size < unix.CmsgLen(unix.SizeofSockaddrInet4) {
-		return 0, flowKey{}, errors.New("a datagram has no original destination")
-	}
-	sockaddr := message[unix.CmsgLen(0):]
-	to := netip.AddrPortFrom(netip.AddrFrom4([4]byte(sockaddr[4:8])), binary.BigEndian.Uint16(sockaddr[2:]))
-	return n, flowKey{client: client, to: to}, nil
-}
-
-// reply sends a datagram to a client, from the address that the client sent to. A failure is a lost datagram.
-func (s *sockets) reply(key flowKey, payload []byte) {
-	const pseudoSize, headerSize = 12, 8 // RFC 768
-	var both [pseudoSize + headerSize]byte
-	pseudo, header, length := both[:pseudoSize], both[pseudoSize:], uint16(headerSize+len(payload))
-	copy(pseudo, key.to.Addr().AsSlice())
-	copy(pseudo[4:], key.client.Addr().AsSlice())
-	pseudo[9] = unix.IPPROTO_UDP
-	binary.BigEndian.PutUint16(pseudo[10:], length)
-	binary.BigEndian.PutUint16(header, key.to.Port())
-	binary.BigEndian.PutUint16(header[2:], key.client.Port())
-	binary.BigEndian.PutUint16(header[4:], length)
-	binary.BigEndian.PutUint16(header[6:], cmp.Or(rawip.Checksum(both[:], payload), 0xffff)) // zero would mean no checksum
-	_ = rawip.Send(s.replies, key.to.Addr(), key.client.Addr(), header, payload)
-}
-
-// addrPortOf returns a TCP or UDP address as IPv4, or zero if the socket has lost it.
-func addrPortOf(addr net.Addr) netip.AddrPort {
-	a, ok := addr.(interface{ AddrPort() netip.AddrPort })
-	if !ok {
-		return netip.AddrPort{}
-	}
-	return netip.AddrPortFrom(a.AddrPort().Addr().Unmap(), a.AddrPort().Port())
+// resetOnClose makes the peer see a broken connection instead of a finished one.
+func resetOnClose(fd int) {
+	_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 }

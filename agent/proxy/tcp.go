@@ -1,109 +1,249 @@
 package proxy
 
 import (
-	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"os"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/rawip"
 )
 
-func (p *Proxy) accept() {
-	const least, most = 5 * time.Millisecond, time.Second
-	pause := least
-	for {
-		client, err := p.sockets.tcp.AcceptTCP()
-		if errors.Is(err, net.ErrClosed) {
-			return
+const (
+	// The first round of dials is short, because another backend may be well. The second bridges two lost packets.
+	firstDial, secondDial = time.Second, 4 * time.Second
+	// dialTotal bounds how long a client waits for any backend.
+	dialTotal = 15 * time.Second
+	// tunnelTimeout bounds the wait for a tunnel's header, and for the exit's answer. The exit dials one round.
+	tunnelTimeout = 5 * time.Second
+	// keepAliveAfter spares short connections the system calls for the backend's keep-alive.
+	keepAliveAfter = time.Second
+)
+
+type connState uint8
+
+const (
+	awaitingHeader connState = iota // at the exit of a tunnel
+	connecting
+	awaitingExit // at the entry of a tunnel
+	relaying
+	closed
+)
+
+// conn is a client's connection and the connection to its backend. It belongs to one loop.
+type conn struct {
+	client, backend socket
+	stats           *stats
+	attempt         *attempt // nil once the connection is relayed
+	deadline        time.Duration
+	state           connState
+	queued          bool // in loop.unfinished
+}
+
+// attempt is the search for a backend. The client's bytes stay in the kernel meanwhile.
+type attempt struct {
+	picker      picker
+	from, to    netip.AddrPort // of the client's connection
+	backend     destination    // the last that was tried
+	exit        *exit          // nil for a direct dial
+	header      []byte
+	began       time.Duration
+	secondRound bool
+	timedOut    bool
+}
+
+// admit takes an accepted socket. Its local address is the address that the client dialled.
+func (l *loop) admit(fd int, from netip.AddrPort) {
+	to, err := localAddr(fd)
+	r := l.table.find(destination{tcp, to})
+	client, ok := l.cfg.clientOf(from, to)
+	ok = ok && err == nil && r != nil && (r.kind != tunnelRoute || l.tunnels.isEntry(from.Addr()))
+	if ok && r.serve != nil {
+		file := os.NewFile(uintptr(fd), "client")
+		defer file.Close()
+		if c, err := net.FileConn(file); err == nil {
+			r.serve(c)
 		}
-		if err != nil {
-			// Out of files or memory: what waits in the backlog stays there until some are free.
-			if p.mayLog() {
-				p.log.Warn("accept a connection; trying again", "error", err)
-			}
-			select {
-			case <-p.ctx.Done():
+		return
+	}
+	if !ok || !l.limiter.acquire(r.stats) {
+		resetOnClose(fd)
+		closeFD(fd)
+		return
+	}
+	c := &conn{stats: r.stats, attempt: &attempt{from: from, to: to, began: l.now}, deadline: l.now + tunnelTimeout}
+	c.client, c.backend = socket{conn: c, fd: fd, writable: true}, socket{conn: c, fd: -1}
+	l.timed[c] = struct{}{}
+	if r.kind != tunnelRoute {
+		c.attempt.picker = newPicker(&l.cfg, r, client)
+		l.dialNext(c)
+	} else if l.watch(&c.client) != nil {
+		l.finish(c, true)
+	}
+}
+
+// readHeader begins a connection at the exit of a tunnel.
+func (l *loop) readHeader(c *conn) {
+	a := c.attempt
+	var buf [headerSize]byte
+	n, err := recv(c.client.fd, buf[len(a.header):])
+	a.header = append(a.header, buf[len(a.header):][:n]...)
+	if err == unix.EAGAIN || n > 0 && len(a.header) < headerSize {
+		return
+	}
+	switch client, r := l.tunnels.verify(tcp, a.from, a.header); {
+	case r == nil:
+		c.stats.failures[denied].Add(1)
+		l.finish(c, true)
+	case len(r.backends) == 0:
+		_, _ = send(c.client.fd, []byte{backendRefused})
+		l.finish(c, false)
+	default:
+		a.picker = newPicker(&l.cfg, r, client)
+		l.dialNext(c)
+	}
+}
+
+// dialNext dials the next backend, or refuses the client.
+func (l *loop) dialNext(c *conn) {
+	a := c.attempt
+	for l.now-a.began < dialTotal {
+		if addr, ok := a.picker.next(&l.cfg, &l.failures, l.now); ok {
+			a.backend = destination{tcp, addr}
+			if e := l.tunnels.exitFor(a.picker.client, a.backend); e != nil && l.dial(c, e) || l.dial(c, nil) {
 				return
-			case <-time.After(pause):
 			}
-			pause = min(2*pause, most)
+			l.noteFailure(c.stats, a.backend)
 			continue
 		}
-		pause = least
-		if !p.dispatch(client) {
-			abort(client)
-		}
-	}
-}
-
-// dispatch hands a client to a new goroutine, or returns false. The local address is the one that the client dialled.
-func (p *Proxy) dispatch(client *net.TCPConn) bool {
-	from, to := addrPortOf(client.RemoteAddr()), addrPortOf(client.LocalAddr())
-	if p.cfg.DNS != nil && to == p.cfg.DNSAddr {
-		return p.spawn(p.dnsConns, func() { p.cfg.DNS.ServeConn(p.ctx, client) })
-	}
-	f := p.frontendOf(tcp, to)
-	if f == nil || !from.IsValid() {
-		return false
-	}
-	started := p.spawn(p.relays, func() {
-		if server := p.connect(f, from.Addr()); server != nil {
-			relay(p.ctx, client, server)
-		} else {
-			abort(client)
-		}
-	})
-	if !started && p.mayLog() {
-		p.log.Warn("too many connections are relayed: new ones are reset", "service", f.current.Load().rule.service, "limit", p.cfg.MaxConns)
-	}
-	return started
-}
-
-// connect dials the backends in turn until one accepts; nil says that none did. The set is read anew after a
-// round without success, because it may have changed meanwhile.
-func (p *Proxy) connect(f *frontend, client netip.Addr) *net.TCPConn {
-	ctx, cancel := context.WithTimeout(p.ctx, dialTotal)
-	defer cancel()
-	for _, limit := range []time.Duration{firstDial, secondDial} {
-		slow := false
-		s := f.current.Load()
-		for _, b := range f.order(s, client) {
-			conn, err := p.dialTCP(ctx, client, b.addr, limit)
-			if err == nil {
-				b.failed.Store(0)
-				if s.rule.affinity > 0 {
-					f.affinity.put(client, b.addr, s.rule.affinity)
-				}
-				return conn
-			}
-			if ctx.Err() != nil {
-				return nil
-			}
-			b.failed.Store(time.Now().UnixNano())
-			slow = slow || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
-			p.log.Debug("a backend cannot be reached", "service", s.rule.service, "backend", b.addr, "error", err)
-		}
-		if !slow && s == f.current.Load() {
+		// A second round is for slow backends, and for backends that have come meanwhile.
+		r := l.table.find(destination{tcp, a.to})
+		if a.secondRound || r == nil || r.stats != c.stats || r.kind == tunnelRoute || r == a.picker.route && !a.timedOut {
 			break
 		}
+		a.picker, a.secondRound = newPicker(&l.cfg, r, a.picker.client), true
 	}
-	if p.mayLog() {
-		p.log.Warn("no backend of a service can be reached", "service", f.current.Load().rule.service)
+	l.noteRefusal(&a.picker, a.backend.addr.IsValid())
+	isExit := a.picker.route.kind == tunnelRoute
+	if isExit {
+		_, _ = send(c.client.fd, []byte{backendRefused})
 	}
-	return nil
+	l.finish(c, !isExit)
 }
 
-func (p *Proxy) dialTCP(ctx context.Context, client netip.Addr, to netip.AddrPort, limit time.Duration) (*net.TCPConn, error) {
-	d := net.Dialer{Timeout: limit, KeepAliveConfig: keepAlive}
-	d.SetMultipathTCP(false)
-	conn, err := p.dial(ctx, tcp, d, client, to)
-	if err != nil {
-		return nil, err
+// dial begins a connection to the attempt's backend, through the exit unless that is nil.
+func (l *loop) dial(c *conn, e *exit) bool {
+	a := c.attempt
+	var err error
+	if a.exit = e; e != nil {
+		c.backend.fd, a.header, err = l.tunnels.dial(e, a.picker.client, a.backend.addr)
+	} else {
+		c.backend.fd, err = l.dialer.dial(a.picker.client, a.backend)
 	}
-	c, ok := conn.(*net.TCPConn)
-	if !ok {
-		return nil, errors.Join(errors.New("proxy: the connection is not TCP"), conn.Close())
+	if err != nil || l.watch(&c.backend) != nil {
+		l.closeSocket(&c.backend, true)
+		return false
 	}
-	return c, nil
+	if c.state, c.deadline = connecting, l.now+firstDial; a.secondRound {
+		c.deadline = l.now + secondDial
+	}
+	return true
+}
+
+// continueDial takes an event of the backend's socket before the connection is relayed.
+func (l *loop) continueDial(c *conn) {
+	a, s := c.attempt, &c.backend
+	switch {
+	case c.state == awaitingExit:
+		var answer [1]byte
+		switch n, err := recv(s.fd, answer[:]); {
+		case err == unix.EAGAIN:
+		case n == 0:
+			l.redial(c)
+		case answer[0] == backendAccepted:
+			l.establish(c)
+		default:
+			a.exit = nil // the tunnel is well
+			l.redial(c)
+		}
+	case s.broken && (a.exit != nil || !hasInput(s.fd)): // a backend may say why it resets
+		l.redial(c)
+	case a.exit == nil:
+		l.establish(c)
+	default:
+		c.state, c.deadline = awaitingExit, l.now+tunnelTimeout
+		if n, _ := send(s.fd, a.header); n < headerSize {
+			l.redial(c)
+		}
+	}
+}
+
+func hasInput(fd int) bool {
+	n, err := unix.IoctlGetUint32(fd, unix.SIOCINQ)
+	return err == nil && n > 0
+}
+
+// redial follows a failed dial. If a tunnel has failed, the same backend is dialled directly.
+func (l *loop) redial(c *conn) {
+	l.closeSocket(&c.backend, true)
+	if e := c.attempt.exit; e != nil {
+		if l.tunnels.setUp(e, false); l.dial(c, nil) {
+			return
+		}
+	}
+	l.noteFailure(c.stats, c.attempt.backend)
+	l.dialNext(c)
+}
+
+func (l *loop) establish(c *conn) {
+	if c.attempt.picker.route.kind == tunnelRoute {
+		c.backend.pending = []byte{backendAccepted}
+	}
+	c.stats.connected(l.now - c.attempt.began)
+	c.state, c.attempt, c.deadline = relaying, nil, l.now+keepAliveAfter
+	if l.watch(&c.client) != nil {
+		l.finish(c, true)
+		return
+	}
+	l.relay(c)
+}
+
+func (l *loop) expire(c *conn) {
+	switch c.state {
+	case relaying:
+		_ = rawip.SetDescriptorOptions(c.backend.fd, keepAlive...)
+		delete(l.timed, c)
+	case awaitingHeader:
+		l.finish(c, true)
+	default:
+		c.attempt.timedOut = true
+		l.redial(c)
+	}
+}
+
+// relay gives both directions a turn.
+func (l *loop) relay(c *conn) {
+	client, backend := &c.client, &c.backend
+	up := l.copier.copy(client, backend, &c.stats.toBackend)
+	down := l.copier.copy(backend, client, &c.stats.toClient)
+	switch {
+	case up || down:
+		if !c.queued {
+			c.queued, l.unfinished = true, append(l.unfinished, c)
+		}
+	case client.ended && backend.ended:
+		l.finish(c, false)
+	case client.broken || backend.broken:
+		l.finish(c, true)
+	}
+}
+
+func (l *loop) finish(c *conn, reset bool) {
+	c.state = closed
+	delete(l.timed, c)
+	l.limiter.release(c.stats)
+	l.closeSocket(&c.client, reset)
+	l.closeSocket(&c.backend, reset)
 }

@@ -1,182 +1,248 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"errors"
-	"net"
+	"maps"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 const (
-	// flowIdle is how long a UDP client keeps its backend without a packet in either direction.
-	flowIdle     = time.Minute
-	receivePause = 5 * time.Millisecond
-	// datagramMost is the largest payload that UDP has.
-	datagramMost = 65507
-	// queryMost is where a DNS query is cut off. Real queries are far shorter.
-	queryMost = 1232
+	// sessionIdle is how long a UDP client keeps its backend without a datagram in either direction.
+	sessionIdle = time.Minute
+	// maxQuery is where a DNS query is cut off. Real queries are far shorter.
+	maxQuery = 1232
 )
 
-// flowKey identifies a UDP client's traffic to one destination.
-type flowKey struct{ client, to netip.AddrPort }
+// udpRelay passes the datagrams of one IP family to backends and to DNS.
+type udpRelay struct {
+	*dataPath
+	socket  *datagramSocket
+	queries *handlers
+	readers sync.WaitGroup
 
-// flow is a UDP client's own socket to one backend.
-type flow struct {
-	backend netip.AddrPort
-	conn    *net.UDPConn // connected to the backend
+	// The DNS answers to the current batch.
+	answers   []mmsghdr
+	envelopes [batchSize]envelope
+	texts     [batchSize][]byte
+
+	mu       sync.Mutex
+	sessions map[sessionKey]*session // guarded by mu
 }
 
-// touch gives a flow another span of life.
-func (l *flow) touch() { _ = l.conn.SetReadDeadline(time.Now().Add(flowIdle)) }
+// session is a UDP client's own socket to one backend.
+type session struct {
+	key     sessionKey
+	client  netip.Addr
+	backend destination
+	stats   *stats
+	conn    pollable
+	used    atomic.Int64 // uptime
 
-// receive passes datagrams of clients to their backends.
-func (p *Proxy) receive() {
-	buf := make([]byte, datagramMost)
-	for {
-		n, key, err := p.sockets.receive(buf)
-		if errors.Is(err, net.ErrClosed) {
+	exit *exit // at the entry of a tunnel
+	// A tunnel's header begins each datagram on the client's side at the exit, and on the backend's side at the entry.
+	clientHeader, backendHeader []byte
+}
+
+func (u *udpRelay) run(ctx context.Context) {
+	context.AfterFunc(ctx, func() { _ = u.socket.listener.file.SetReadDeadline(time.Unix(1, 0)) })
+	u.socket.receive(u.handle, func() {
+		if len(u.answers) > 0 {
+			u.socket.send(u.answers...)
+			u.answers = u.answers[:0]
+		}
+	})
+	u.mu.Lock()
+	open := slices.Collect(maps.Values(u.sessions))
+	u.mu.Unlock()
+	for _, s := range open {
+		u.end(s)
+	}
+	u.readers.Wait()
+	u.socket.close()
+}
+
+func (u *udpRelay) handle(key sessionKey, payload []byte) {
+	if u.cfg.DNS != nil && key.to == u.cfg.DNSAddr {
+		u.resolve(key, payload[:min(len(payload), maxQuery)])
+		return
+	}
+	u.mu.Lock()
+	s := u.sessions[key]
+	u.mu.Unlock()
+	if s != nil {
+		if bytes.HasPrefix(payload, s.clientHeader) && u.isValid(s) && u.forward(s, payload) {
 			return
 		}
-		if err != nil {
-			// It says nothing about the socket itself, and may come again.
-			select {
-			case <-p.ctx.Done():
-				return
-			case <-time.After(receivePause):
-				continue
-			}
-		}
-		if p.cfg.DNS != nil && key.to == p.cfg.DNSAddr {
-			p.resolve(key, slices.Clone(buf[:min(n, queryMost)]))
-			continue
-		}
-		l := p.flow(key)
-		if l == nil {
-			continue
-		}
-		l.touch()
-		if _, err := l.conn.Write(buf[:n]); err != nil {
-			// The backend is gone. As this datagram may be an old one's refusal, the next one gets a new flow.
-			_ = l.conn.Close()
-		}
+		u.end(s)
+	}
+	if s = u.begin(key, payload); s != nil {
+		u.forward(s, payload)
 	}
 }
 
 // resolve answers a DNS query. A query above the limit is dropped, and its client asks again.
-func (p *Proxy) resolve(key flowKey, query []byte) {
-	p.spawn(p.queries, func() {
-		if answer := p.cfg.DNS.ServeDatagram(p.ctx, query); answer != nil {
-			p.sockets.reply(key, answer)
+func (u *udpRelay) resolve(key sessionKey, query []byte) {
+	i := len(u.answers)
+	if answer, ok := u.cfg.DNS.AnswerNow(u.texts[i][:0], query); ok {
+		if len(answer) > 0 {
+			u.texts[i], u.answers = answer, append(u.answers, u.envelopes[i].reply(key, answer))
 		}
-	})
-}
-
-// flow returns the client's flow, or begins one. It returns nil if there is no backend or no room.
-func (p *Proxy) flow(key flowKey) *flow {
-	f := p.frontendOf(udp, key.to)
-	if f == nil {
-		return nil
-	}
-	f.mu.Lock()
-	l := f.flows[key]
-	f.mu.Unlock()
-	if l != nil || !p.relays.tryAcquire() {
-		return l
-	}
-	begun := p.begin(f, key)
-	if begun == nil {
-		p.relays.release()
-		return nil
-	}
-	p.tasks.Go(func() {
-		defer p.relays.release()
-		p.answer(f, key, begun)
-	})
-	return begun
-}
-
-func (p *Proxy) begin(f *frontend, key flowKey) *flow {
-	s := f.current.Load()
-	for _, b := range f.order(s, key.client.Addr()) {
-		conn, err := p.dial(p.ctx, udp, net.Dialer{}, key.client.Addr(), b.addr)
-		if err != nil {
-			b.failed.Store(time.Now().UnixNano())
-			continue
-		}
-		c, ok := conn.(*net.UDPConn)
-		if !ok {
-			_ = conn.Close()
-			return nil
-		}
-		if s.rule.affinity > 0 {
-			f.affinity.put(key.client.Addr(), b.addr, s.rule.affinity)
-		}
-		l := &flow{backend: b.addr, conn: c}
-		if f.keep(key, l) {
-			return l
-		}
-	}
-	return nil
-}
-
-// keep registers a flow unless its backend was removed since it was chosen.
-func (f *frontend) keep(key flowKey, l *flow) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !slices.Contains(f.current.Load().rule.backends, l.backend) {
-		_ = l.conn.Close()
-		return false
-	}
-	if f.flows == nil {
-		f.flows = map[flowKey]*flow{}
-	}
-	f.flows[key] = l
-	return true
-}
-
-// answer passes the backend's datagrams to the client until the flow ends.
-func (p *Proxy) answer(f *frontend, key flowKey, l *flow) {
-	defer func() {
-		_ = l.conn.Close()
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		if f.flows[key] == l {
-			delete(f.flows, key)
-		}
-	}()
-	stop := context.AfterFunc(p.ctx, func() { _ = l.conn.Close() })
-	defer stop()
-	raw, err := l.conn.SyscallConn()
-	if err != nil {
 		return
 	}
-	for err == nil {
-		l.touch()
-		err = p.passOne(raw, key)
+	kept := slices.Clone(query)
+	u.queries.start(func(ctx context.Context) {
+		if answer := u.cfg.DNS.ServeDatagram(ctx, kept); answer != nil {
+			u.socket.send(new(envelope).reply(key, answer))
+		}
+	})
+}
+
+// isValid is asked for each datagram, so a session follows endpoints and policies without a search at their change.
+func (u *udpRelay) isValid(s *session) bool {
+	r := u.table.find(destination{udp, s.key.to})
+	return r != nil && (r.kind == tunnelRoute || contains(r.serving, s.backend.addr)) &&
+		u.cfg.Permits(s.client, uint8(udp), s.backend.addr) && (s.exit == nil || u.tunnels.isUp(s.exit))
+}
+
+// forward sends a datagram to the backend, and returns false if the session is broken.
+func (u *udpRelay) forward(s *session, payload []byte) bool {
+	payload = payload[len(s.clientHeader):]
+	s.used.Store(int64(uptime()))
+	s.stats.toBackend.Add(uint64(len(payload)))
+	if s.exit != nil {
+		payload = slices.Concat(s.backendHeader, payload)
+	}
+	var err error
+	return s.conn.raw.Control(func(fd uintptr) { _, err = send(int(fd), payload) }) == nil && u.survives(s, err)
+}
+
+// survives reports whether a session goes on after the result of a system call.
+func (u *udpRelay) survives(s *session, err error) bool {
+	switch {
+	case err == nil, err == unix.EAGAIN, err == unix.ENOBUFS, err == unix.EMSGSIZE:
+		return true
+	case s.exit != nil:
+		u.tunnels.setUp(s.exit, false)
+	default:
+		u.noteFailure(s.stats, s.backend)
+	}
+	return false
+}
+
+// begin returns a new session, or nil if there is no backend or no room.
+func (u *udpRelay) begin(key sessionKey, payload []byte) *session {
+	r := u.table.find(destination{udp, key.to})
+	client, ok := u.cfg.clientOf(key.client, key.to)
+	if r == nil || !ok {
+		return nil
+	}
+	s := &session{key: key, client: client, stats: r.stats}
+	if r.kind == tunnelRoute {
+		if s.client, r = u.tunnels.verify(udp, key.client, payload); r == nil {
+			s.stats.failures[denied].Add(1)
+			return nil
+		}
+		if len(r.backends) == 0 {
+			u.socket.send(new(envelope).reply(key, []byte{backendRefused}))
+			return nil
+		}
+		s.clientHeader = slices.Clone(payload[:headerSize])
+	}
+	if !u.limiter.acquire(s.stats) {
+		return nil
+	}
+	if !u.dial(s, r) {
+		u.limiter.release(s.stats)
+		return nil
+	}
+	s.used.Store(int64(uptime()))
+	u.mu.Lock()
+	u.sessions[key] = s
+	u.mu.Unlock()
+	u.readers.Go(func() {
+		u.answer(s)
+		u.end(s)
+		u.limiter.release(s.stats)
+	})
+	return s
+}
+
+func (u *udpRelay) dial(s *session, r *route) bool {
+	for k := newPicker(&u.cfg, r, s.client); ; {
+		addr, ok := k.next(&u.cfg, &u.failures, uptime())
+		if !ok {
+			u.noteRefusal(&k, s.backend.addr.IsValid())
+			return false
+		}
+		s.backend = destination{udp, addr}
+		if e := u.tunnels.exitFor(s.client, s.backend); e != nil {
+			if fd, header, err := u.tunnels.dial(e, s.client, addr); err == nil {
+				s.conn, s.exit, s.backendHeader = newPollable(fd), e, header
+				return true
+			}
+		}
+		if fd, err := u.dialer.dial(s.client, s.backend); err == nil {
+			s.conn = newPollable(fd)
+			return true
+		}
+		u.noteFailure(s.stats, s.backend)
 	}
 }
 
-// buffers holds a datagram each. A flow has one only while it has a datagram, since most flows wait.
-var buffers = sync.Pool{New: func() any { return new([datagramMost]byte) }}
+// end may be repeated.
+func (u *udpRelay) end(s *session) {
+	u.mu.Lock()
+	if u.sessions[s.key] == s {
+		delete(u.sessions, s.key)
+	}
+	u.mu.Unlock()
+	_ = s.conn.file.Close()
+}
 
-// passOne waits for one datagram of a backend and sends it to the client.
-func (p *Proxy) passOne(backend syscall.RawConn, key flowKey) error {
-	var err error
-	outer := backend.Read(func(fd uintptr) bool {
-		buf := buffers.Get().(*[datagramMost]byte)
-		defer buffers.Put(buf)
-		var n int
-		if n, err = unix.Read(int(fd), buf[:]); err != nil {
-			return !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR)
+// answerBuffer is held by a session only while it has a datagram, since most sessions wait.
+type answerBuffer struct {
+	envelope envelope
+	data     [headerSize + maxDatagram]byte
+}
+
+var answerBuffers = sync.Pool{New: func() any { return new(answerBuffer) }}
+
+// answer passes the backend's datagrams to the client until the session ends.
+func (u *udpRelay) answer(s *session) {
+	alive := true
+	pass := func(fd uintptr) (done bool) {
+		buf := answerBuffers.Get().(*answerBuffer)
+		defer answerBuffers.Put(buf)
+		prefix := copy(buf.data[:], s.clientHeader)
+		n, err := recv(int(fd), buf.data[prefix:])
+		if err == unix.EAGAIN {
+			return false
 		}
-		p.sockets.reply(key, buf[:n])
+		alive = u.survives(s, err) && u.isValid(s)
+		// Another header belongs to an earlier session with the same port.
+		if payload, ok := bytes.CutPrefix(buf.data[:prefix+n], s.backendHeader); ok && alive && err == nil {
+			s.used.Store(int64(uptime()))
+			s.stats.toClient.Add(uint64(len(payload) - prefix))
+			u.socket.send(buf.envelope.reply(s.key, payload))
+		}
 		return true
-	})
-	return errors.Join(outer, err)
+	}
+	for err := os.ErrDeadlineExceeded; alive; err = s.conn.raw.Read(pass) {
+		if err == nil {
+			continue
+		}
+		left := time.Duration(s.used.Load()) + sessionIdle - uptime()
+		if !errors.Is(err, os.ErrDeadlineExceeded) || left <= 0 || s.conn.file.SetReadDeadline(time.Now().Add(left)) != nil {
+			return
+		}
+	}
 }

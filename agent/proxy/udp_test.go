@@ -3,62 +3,61 @@ package proxy_test
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
-
-	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/holt-project/holt/internal/nstest"
 )
 
+func dialUDP(t *testing.T, from *nstest.NS, addr string) net.Conn {
+	t.Helper()
+	c, err := from.Dial(t.Context(), "udp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+func wantDatagram(t *testing.T, c net.Conn, size int, backend *pod, source any) {
+	t.Helper()
+	if got, want := say(t, c, size), backend.saw(fmt.Sprint(size, " from ", source)); got != want {
+		t.Errorf("asking %s: got %q, want %q", c.RemoteAddr(), got, want)
+	}
+}
+
 func TestDatagrams(t *testing.T) {
-	a, b, outside := twoHosts(t)
+	a, b, outside := twoHosts(t, nil)
 	client, near, far := a.pod(t, "client"), a.pod(t, "near"), b.pod(t, "far")
-	near.serveDatagrams(t)
-	far.serveDatagrams(t)
-	update := func(p *pod) {
-		svc, eps := service(func(s *corev1.Service) { s.Spec.Ports[0].Protocol = corev1.ProtocolUDP }), slice(ready(p))
-		eps.Ports[0].Protocol = ptr(corev1.ProtocolUDP)
-		a.proxy.Update([]*corev1.Service{svc}, []*discoveryv1.EndpointSlice{eps})
-	}
-	dial := func(from *nstest.NS, addr string) net.Conn {
-		t.Helper()
-		c, err := from.Dial(t.Context(), "udp4", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = c.Close() })
-		return c
-	}
-	want := func(c net.Conn, size int, text string) {
-		t.Helper()
-		if got := say(t, c, size); got != text {
-			t.Errorf("got %q, want %q", got, text)
+	fromPod, fromOutside := dialUDP(t, client.NS, webAddr), dialUDP(t, outside, nodePortAddr)
+	for _, backend := range []*pod{far, near} {
+		backend.serveDatagrams(t)
+		a.update(service(nil), backend)
+		for _, size := range []int{0, 11, 9000, 65000} {
+			wantDatagram(t, fromPod, size, backend, client.addr)
+			wantDatagram(t, fromOutside, size, backend, outsideIP)
 		}
 	}
-	port := fmt.Sprintf("%s:%d", a.ip, nodePort)
+	wantDatagram(t, dialUDP(t, near.NS, webAddr), 1, near, a.ip) // a pod that reaches itself
+}
 
-	update(near)
-	c := dial(client.NS, webAddr)
-	want(c, 10, fmt.Sprintf("%s saw 10 from %s", near.addr, client.addr))
-	want(c, 20000, fmt.Sprintf("%s saw 20000 from %s", near.addr, client.addr))
-	want(dial(outside, port), 0, near.addr.String()+" saw 0 from 198.51.100.99")
-	want(dial(near.NS, webAddr), 1, near.addr.String()+" saw 1 from 192.0.2.1")
+func TestSessionStaysWhileItsBackendServes(t *testing.T) {
+	h, _ := oneHost(t, nil)
+	client, own, other := h.pod(t, "client"), h.pod(t, "one"), h.pod(t, "two")
+	own.serveDatagrams(t)
+	other.serveDatagrams(t)
+	h.update(service(nil), own, other)
+	c := dialUDP(t, client.NS, webAddr)
+	if !strings.HasPrefix(say(t, c, 1), own.saw("")) {
+		own, other = other, own
+	}
+	wantDatagram(t, c, 2, own, client.addr)
+	wantDatagram(t, dialUDP(t, client.NS, webAddr), 3, other, client.addr)
 
-	update(far) // the flow follows: UDP has nothing to drain
-	want(c, 11, fmt.Sprintf("%s saw 11 from %s", far.addr, client.addr))
-	want(dial(outside, port), 3, far.addr.String()+" saw 3 from 192.0.2.1")
-
-	// The same address and port may serve both protocols.
-	near.serveNames(t)
-	both := service(func(s *corev1.Service) {
-		p := s.Spec.Ports[0]
-		p.Name, p.Protocol = "http-udp", corev1.ProtocolUDP
-		s.Spec.Ports = append(s.Spec.Ports, p)
-	})
-	eps := slice(ready(near))
-	eps.Ports = append(eps.Ports, discoveryv1.EndpointPort{Name: ptr("http-udp"), Protocol: ptr(corev1.ProtocolUDP), Port: ptr(int32(8080))})
-	a.proxy.Update([]*corev1.Service{both}, []*discoveryv1.EndpointSlice{eps})
-	wantAnswer(t, client.NS, webAddr, fmt.Sprintf("%s saw %s", near.addr, client.addr))
-	want(c, 12, fmt.Sprintf("%s saw 12 from %s", near.addr, client.addr))
+	h.set(service(nil), slice(terminating(own), ready(other)))
+	wantDatagram(t, c, 4, own, client.addr)
+	wantDatagram(t, dialUDP(t, client.NS, webAddr), 5, other, client.addr)
+	h.update(service(nil), other)
+	wantDatagram(t, c, 6, other, client.addr)
+	h.awaitMetric(t, "active_connections shop web", 3)
 }

@@ -17,15 +17,18 @@ type Option struct{ Level, Name, Value int }
 // SetOptions sets options of a socket, and stops at the first error.
 func SetOptions(socket syscall.RawConn, options ...Option) error {
 	var err error
-	outer := socket.Control(func(fd uintptr) {
-		for _, o := range options {
-			if err = unix.SetsockoptInt(int(fd), o.Level, o.Name, o.Value); err != nil {
-				err = fmt.Errorf("set socket option %d of level %d: %w", o.Name, o.Level, err)
-				return
-			}
-		}
-	})
+	outer := socket.Control(func(fd uintptr) { err = SetDescriptorOptions(int(fd), options...) })
 	return errors.Join(outer, err)
+}
+
+// SetDescriptorOptions is SetOptions for a socket that package net does not own.
+func SetDescriptorOptions(fd int, options ...Option) error {
+	for _, o := range options {
+		if err := unix.SetsockoptInt(fd, o.Level, o.Name, o.Value); err != nil {
+			return fmt.Errorf("set socket option %d of level %d: %w", o.Name, o.Level, err)
+		}
+	}
+	return nil
 }
 
 // Send sends the parts as the payload of one packet. It fails instead of waiting if the socket's buffer is full.

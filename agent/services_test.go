@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // Until it has both lists, an agent that was started again does not know what Services there are.
@@ -33,17 +34,14 @@ func TestServicesAreUsedOnlyWhenComplete(t *testing.T) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	expect := func(want bool) {
-		t.Helper()
-		if _, _, got := view.allServices(); got != want {
-			t.Errorf("complete: got %t, want %t", got, want)
-		}
-	}
-	expect(false)
+	complete := make(chan bool, 1)
+	wg.Go(func() {
+		view.feed.Follow(ctx, func([]servicefeed.Entry) { complete <- isClosed(view.slices.Synced()) })
+	})
 	wg.Go(func() { view.services.Run(ctx) })
 	<-view.services.Synced()
-	expect(false)
 	wg.Go(func() { view.slices.Run(ctx) })
-	<-view.slices.Synced()
-	expect(true)
+	if !<-complete {
+		t.Error("a follower got the Services before their endpoints")
+	}
 }

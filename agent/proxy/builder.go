@@ -1,0 +1,183 @@
+package proxy
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/loadbalancer"
+)
+
+// serviceProxyName is the label by which a Service asks for another proxy than the default one.
+const serviceProxyName = "service.kubernetes.io/service-proxy-name"
+
+// proxied reports whether a Service exists, has addresses of its own, and is for this proxy.
+func proxied(s *corev1.Service) bool {
+	if s == nil {
+		return false
+	}
+	_, elsewhere := s.Labels[serviceProxyName]
+	return !elsewhere && s.Spec.Type != corev1.ServiceTypeExternalName &&
+		s.Spec.ClusterIP != "" && s.Spec.ClusterIP != corev1.ClusterIPNone
+}
+
+// builder fills in the routes of one Service.
+type builder struct {
+	cfg      *Config
+	topology *topology
+	health   *handlers
+	service  *service
+	previous []*route // their balancers are kept
+}
+
+func (b *builder) build() {
+	s := b.service.Service
+	candidates := b.candidates()
+	b.service.reserved = slices.DeleteFunc(loadbalancer.Announced(s), func(ip netip.Addr) bool { return !b.isFree(ip) })
+	for _, text := range slices.Compact(append([]string{s.Spec.ClusterIP}, s.Spec.ClusterIPs...)) {
+		clusterIP, ok := b.cfg.parseAddr(text)
+		if !ok || !b.cfg.ServiceCIDRs.Contains(clusterIP) && !b.isFree(clusterIP) {
+			continue
+		}
+		localReady := map[netip.Addr]bool{}
+		for _, port := range s.Spec.Ports {
+			proto, ok := protocolOf(port.Protocol)
+			if !ok {
+				continue
+			}
+			key := portKey{port.Name, proto, clusterIP.Is6()}
+			b.addPort(clusterIP, port, key, candidates[key])
+			for _, c := range candidates[key] {
+				if c.local && c.ready {
+					localReady[c.addr.Addr()] = true
+				}
+			}
+		}
+		if port := s.Spec.HealthCheckNodePort; port != 0 {
+			check := b.health.of(healthCheck(b.service.Name, len(localReady)))
+			b.add(route{to: destination{protocol: tcp}, serve: check}, allocatedRoute, b.cfg.NodeIPs.For(clusterIP), port)
+		}
+	}
+}
+
+// addPort adds the routes of one port in the family of clusterIP.
+func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key portKey, all []candidate) {
+	s, nodeIP := b.service.Service, b.cfg.NodeIPs.For(clusterIP)
+	cluster := choose(all, false)
+	r := route{to: destination{protocol: key.protocol}, backends: cluster, inside: cluster, balancer: b.balancer(key), affinity: affinityOf(s)}
+	if key.protocol == udp {
+		r.serving = addrsOf(filter(all, func(c candidate) bool { return c.serving }))
+	}
+	internal := r
+	if value(s.Spec.InternalTrafficPolicy) == corev1.ServiceInternalTrafficPolicyLocal {
+		internal.backends = choose(all, true)
+		internal.inside = internal.backends
+	}
+	b.add(internal, allocatedRoute, clusterIP, port.Port)
+
+	external := r
+	if s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal {
+		external.backends = choose(all, true)
+	}
+	if len(external.backends) == 0 && len(cluster) > 0 {
+		// The kernel must keep other machines out. A load balancer would take an accepted connection for health.
+		external.exposed, external.sources = true, []netip.Prefix{b.cfg.PodCIDRs.For(nodeIP), netip.PrefixFrom(nodeIP, nodeIP.BitLen())}
+	}
+	b.add(external, allocatedRoute, nodeIP, port.NodePort)
+	for _, text := range s.Spec.ExternalIPs {
+		b.expose(external, externalIPRoute, text, port.Port)
+	}
+	for _, ingress := range s.Status.LoadBalancer.Ingress {
+		if s.Spec.Type != corev1.ServiceTypeLoadBalancer || value(ingress.IPMode) == corev1.LoadBalancerIPModeProxy || !grants(ingress, port.Port, key.protocol) {
+			continue
+		}
+		balanced := external
+		if ip, _ := netip.ParseAddr(ingress.IP); slices.Contains(b.service.reserved, ip) {
+			balanced = r // the node that announces the address is the load balancer, and spreads over all nodes
+		}
+		if ranges := loadbalancer.SourceRanges(s); len(ranges) > 0 {
+			if balanced.sources = narrow(balanced.sources, ranges); len(balanced.sources) == 0 {
+				// No sources would allow all. No client has the unspecified address.
+				balanced.sources = []netip.Prefix{netip.PrefixFrom(netip.IPv6Unspecified(), 128)}
+			}
+		}
+		b.expose(balanced, loadBalancerRoute, ingress.IP, port.Port)
+	}
+}
+
+// expose adds a route at an address that a user or a controller has chosen.
+func (b *builder) expose(r route, kind routeKind, addr string, port int32) {
+	if ip, ok := b.cfg.parseAddr(addr); ok && ip.Is6() == r.balancer.port.ipv6 && (slices.Contains(b.cfg.NodeIPs, ip) || b.isFree(ip)) {
+		r.exposed = true
+		b.add(r, kind, ip, port)
+	}
+}
+
+func (b *builder) add(r route, kind routeKind, ip netip.Addr, port int32) {
+	if isPort(port) {
+		r.to.addr, r.kind = netip.AddrPortFrom(ip, uint16(port)), kind
+		r.created, r.stats = b.service.Service.CreationTimestamp.Time, b.service.stats
+		b.service.routes = append(b.service.routes, &r)
+	}
+}
+
+// isFree reports whether a Service may capture an address. Capturing a server's address would cut the agent off for good.
+func (b *builder) isFree(ip netip.Addr) bool {
+	b.service.namesHosts = true
+	return !b.topology.nodes[ip] && !b.topology.servers[ip] && !b.cfg.ClusterCIDRs.Contains(ip) && !b.cfg.ServiceCIDRs.Contains(ip)
+}
+
+func (b *builder) balancer(key portKey) *balancer {
+	for _, r := range b.previous {
+		if r.balancer != nil && r.balancer.port == key {
+			return r.balancer
+		}
+	}
+	return newBalancer(key)
+}
+
+// grants reports whether a load balancer serves a port. A status without ports grants all of them.
+func grants(ingress corev1.LoadBalancerIngress, port int32, proto protocol) bool {
+	return len(ingress.Ports) == 0 || slices.ContainsFunc(ingress.Ports, func(p corev1.PortStatus) bool {
+		granted, _ := protocolOf(p.Protocol)
+		return p.Port == port && granted == proto && p.Error == nil
+	})
+}
+
+// narrow returns the parts of the ranges that lie in sources. No sources means all. A malformed range allows nothing.
+func narrow(sources []netip.Prefix, ranges []string) []netip.Prefix {
+	var out []netip.Prefix
+	for _, text := range ranges {
+		r, err := netip.ParsePrefix(strings.TrimSpace(text))
+		if err != nil {
+			continue
+		}
+		if r = r.Masked(); len(sources) == 0 {
+			out = append(out, r)
+		}
+		for _, s := range sources {
+			switch {
+			case !s.Overlaps(r):
+			case s.Bits() > r.Bits():
+				out = append(out, s)
+			default:
+				out = append(out, r)
+			}
+		}
+	}
+	return out
+}
+
+func affinityOf(s *corev1.Service) time.Duration {
+	if s.Spec.SessionAffinity != corev1.ServiceAffinityClientIP {
+		return 0
+	}
+	seconds := corev1.DefaultClientIPServiceAffinitySeconds
+	if a := s.Spec.SessionAffinityConfig; a != nil && a.ClientIP != nil && a.ClientIP.TimeoutSeconds != nil {
+		seconds = *a.ClientIP.TimeoutSeconds
+	}
+	return time.Duration(seconds) * time.Second
+}

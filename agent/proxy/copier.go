@@ -1,0 +1,172 @@
+package proxy
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// A read that fills the buffer switches a direction to splice. A splice below minSplice switches it back.
+	bufferSize, minSplice = 16 << 10, 4 << 10
+	pipeSize              = 256 << 10
+	// A loop has at most maxPipes, and copies while slow receivers hold all of them.
+	maxPipes, maxIdlePipes = 64, 4
+	// readsPerTurn keeps a bulk connection from delaying the loop's other connections.
+	readsPerTurn = 4
+)
+
+// socket is one side of a conn, with the bytes that were read from it and are not yet written to the other side.
+type socket struct {
+	conn    *conn
+	fd      int
+	pending []byte
+	pipe    *pipe
+
+	generation         int32 // tells events from those of an earlier socket with the same descriptor
+	readable, writable bool
+	// readAll says that a short read does not prove the socket empty: an end, an error or urgent data follows.
+	readAll bool
+	bulk    bool
+	ended   bool // its orderly end has been passed on
+	broken  bool
+}
+
+func (s *socket) note(events uint32) {
+	const unusual = unix.EPOLLRDHUP | unix.EPOLLHUP | unix.EPOLLERR | unix.EPOLLPRI
+	s.readAll = s.readAll || events&unusual != 0
+	s.readable = s.readable || events&(unix.EPOLLIN|unusual) != 0
+	s.writable = s.writable || events&unix.EPOLLOUT != 0
+	s.broken = s.broken || events&unix.EPOLLERR != 0
+}
+
+// pipe holds references to pages on their way between two sockets.
+type pipe struct{ out, in, size int }
+
+// copier moves bytes between sockets. A socket holds a buffer or a pipe only while the receiver is slow.
+type copier struct {
+	buffer [bufferSize]byte
+	idle   []*pipe
+	pipes  int
+}
+
+// copy moves bytes until a socket would block. It returns true if the turn was over before that.
+func (c *copier) copy(from, to *socket, count *atomic.Uint64) (more bool) {
+	for reads := 0; c.flush(from, to) && from.readable && !from.ended; reads++ {
+		if reads == readsPerTurn {
+			return true
+		}
+		if from.bulk {
+			count.Add(uint64(c.fillPipe(from)))
+			continue
+		}
+		switch n, err := recv(from.fd, c.buffer[:]); {
+		case err == unix.EAGAIN:
+			from.readable = false
+		case err != nil, n == 0 && from.broken: // a failed write has taken the error
+			from.readable, from.broken = false, true
+		case n == 0:
+			if from.ended = true; !to.ended && unix.Shutdown(to.fd, unix.SHUT_WR) != nil {
+				to.note(unix.EPOLLERR)
+			}
+		default:
+			count.Add(uint64(n))
+			from.bulk = n == bufferSize
+			from.readable = from.bulk || from.readAll
+			if rest := c.buffer[to.wrote(send(to.fd, c.buffer[:n])):n]; len(rest) > 0 {
+				from.pending = slices.Clone(rest)
+			}
+		}
+	}
+	return false
+}
+
+// wrote notes the result of a write, and returns its size.
+func (s *socket) wrote(n int, err error) int {
+	if err == unix.EAGAIN {
+		s.writable = false
+	} else if err != nil {
+		s.note(unix.EPOLLERR) // its last bytes are still to be read
+	}
+	return n
+}
+
+// flush writes the bytes that from holds, and reports whether to can take more.
+func (c *copier) flush(from, to *socket) bool {
+	for to.writable && !to.broken {
+		switch p := from.pipe; {
+		case from.pending != nil:
+			if from.pending = from.pending[to.wrote(send(to.fd, from.pending)):]; len(from.pending) == 0 {
+				from.pending = nil
+			}
+		case p != nil:
+			if p.size -= to.wrote(splice(p.out, to.fd, p.size)); p.size == 0 {
+				c.discard(from)
+			}
+		default:
+			return true
+		}
+	}
+	return false
+}
+
+// fillPipe reads without copying. It leaves the end of the stream and urgent data to an ordinary read.
+func (c *copier) fillPipe(from *socket) int {
+	if from.pipe = c.takePipe(); from.pipe == nil {
+		from.bulk = false
+		return 0
+	}
+	n, err := splice(from.fd, from.pipe.in, pipeSize)
+	if from.pipe.size = n; n == 0 {
+		c.discard(from)
+	}
+	switch {
+	case err == unix.EAGAIN && !from.readAll:
+		from.readable = false
+	case err != nil && err != unix.EAGAIN:
+		from.readable, from.broken = false, true
+	case n < minSplice:
+		from.bulk = false
+	}
+	return n
+}
+
+func (c *copier) takePipe() *pipe {
+	if last := len(c.idle) - 1; last >= 0 {
+		p := c.idle[last]
+		c.idle = c.idle[:last]
+		return p
+	}
+	var ends [2]int
+	if c.pipes == maxPipes || unix.Pipe2(ends[:], unix.O_CLOEXEC|unix.O_NONBLOCK) != nil {
+		return nil
+	}
+	_, _ = unix.FcntlInt(uintptr(ends[0]), unix.F_SETPIPE_SZ, pipeSize) // a smaller pipe works too
+	c.pipes++
+	return &pipe{out: ends[0], in: ends[1]}
+}
+
+// discard takes a socket's pipe back. Only an empty pipe is used again.
+func (c *copier) discard(s *socket) {
+	switch p := s.pipe; {
+	case p == nil:
+	case p.size == 0 && len(c.idle) < maxIdlePipes:
+		c.idle = append(c.idle, p)
+	default:
+		c.closePipe(p)
+	}
+	s.pipe = nil
+}
+
+func (c *copier) closePipe(p *pipe) {
+	closeFD(p.out)
+	closeFD(p.in)
+	c.pipes--
+}
+
+func (c *copier) close() {
+	for _, p := range c.idle {
+		c.closePipe(p)
+	}
+}

@@ -1,0 +1,109 @@
+package proxy
+
+import (
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+)
+
+// candidate is one endpoint of a Service's port, with the facts that decide whether it gets traffic.
+type candidate struct {
+	addr                        netip.AddrPort
+	local                       bool
+	ready, serving, terminating bool
+	node, zone                  hint
+}
+
+// portKey names one port of a Service in one IP family.
+type portKey struct {
+	name     string
+	protocol protocol
+	ipv6     bool
+}
+
+// choose takes the nearest ready endpoints or, without any, the terminating endpoints that still serve (KEP-1669).
+func choose(all []candidate, localOnly bool) []netip.AddrPort {
+	if localOnly {
+		all = filter(all, func(c candidate) bool { return c.local })
+	}
+	some := filter(all, func(c candidate) bool { return c.ready })
+	if !localOnly {
+		some = nearest(some)
+	}
+	if len(some) == 0 {
+		some = filter(all, func(c candidate) bool { return c.serving && c.terminating })
+	}
+	return addrsOf(some)
+}
+
+func addrsOf(some []candidate) []netip.AddrPort {
+	var out []netip.AddrPort
+	for _, c := range some {
+		out = append(out, c.addr)
+	}
+	return sorted(out)
+}
+
+func (b *builder) candidates() map[portKey][]candidate {
+	out := map[portKey][]candidate{}
+	for _, slice := range b.service.Slices {
+		if slice.AddressType == discoveryv1.AddressTypeFQDN {
+			continue
+		}
+		for i := range slice.Endpoints {
+			e := &slice.Endpoints[i]
+			ip, ok := b.target(e)
+			if !ok {
+				continue
+			}
+			c := candidate{
+				ready: e.Conditions.Ready == nil || *e.Conditions.Ready, terminating: value(e.Conditions.Terminating),
+				local: value(e.NodeName) == b.cfg.Node,
+			}
+			c.serving = c.ready || value(e.Conditions.Serving)
+			c.node, c.zone = hints(e, b.cfg.Node, b.topology.zone)
+			for _, p := range slice.Ports {
+				if proto, ok := protocolOf(value(p.Protocol)); ok && isPort(value(p.Port)) {
+					key := portKey{value(p.Name), proto, ip.Is6()}
+					c.addr = netip.AddrPortFrom(ip, uint16(*p.Port))
+					out[key] = append(out[key], c)
+				}
+			}
+		}
+	}
+	return out
+}
+
+// target returns the endpoint's address if the proxy may dial it. The API gives a meaning only to the first address.
+func (b *builder) target(e *discoveryv1.Endpoint) (netip.Addr, bool) {
+	if len(e.Addresses) == 0 {
+		return netip.Addr{}, false
+	}
+	ip, ok := b.cfg.parseAddr(e.Addresses[0])
+	switch {
+	case !ok || b.cfg.ServiceCIDRs.Contains(ip):
+		return ip, false
+	case b.cfg.ClusterCIDRs.Contains(ip):
+		return ip, ip != b.cfg.subnetOf(ip).Addr() // a subnet's first address is its node's
+	}
+	b.service.namesHosts = true
+	return ip, !b.topology.nodes[ip] || b.service.Name == apiService || isPod(e.TargetRef) && e.NodeName != nil
+}
+
+func isPod(ref *corev1.ObjectReference) bool { return ref != nil && ref.Kind == "Pod" }
+
+// parseAddr accepts addresses of the node's IP families. It refuses loopback, link-local, multicast, broadcast and
+// unspecified addresses, and the spellings that would pass later comparisons.
+func (c *Config) parseAddr(text string) (netip.Addr, bool) {
+	ip, err := netip.ParseAddr(text)
+	return ip, err == nil && ip.IsGlobalUnicast() && !ip.Is4In6() && ip.Zone() == "" && c.NodeIPs.For(ip).IsValid()
+}
+
+func value[T any](p *T) T {
+	if p == nil {
+		var zero T
+		return zero
+	}
+	return *p
+}

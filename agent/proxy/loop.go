@@ -1,0 +1,221 @@
+package proxy
+
+import (
+	"context"
+	"math"
+	"net/netip"
+	"runtime"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/rawip"
+)
+
+const (
+	// tick is the precision of deadlines. A loop without deadlines sleeps until an event.
+	tick = 100 * time.Millisecond
+	// yieldEvery stays below the 10 ms after which Go's runtime preempts a goroutine, and then polls for a while.
+	yieldEvery = 8 * time.Millisecond
+)
+
+// loop relays TCP connections on one goroutine. Each loop has its own listeners, which the kernel chooses by hash.
+type loop struct {
+	*dataPath
+	epoll, wakeup int
+	listeners     []int
+	paused        bool // the listeners are not polled until the next tick
+
+	sockets    []*socket // by descriptor
+	generation int32
+	timed      map[*conn]struct{} // connections with a deadline
+	unfinished []*conn            // connections that have used up their turn
+	copier     copier
+	now        time.Duration // uptime at the last wake-up
+}
+
+// newLoop listens on addrs, and fills in the ports that are zero.
+func newLoop(d *dataPath, addrs []netip.AddrPort) (_ *loop, err error) {
+	l := &loop{dataPath: d, wakeup: -1, timed: map[*conn]struct{}{}}
+	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			l.close()
+		}
+	}()
+	if l.wakeup, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err != nil {
+		return nil, err
+	}
+	for i := range addrs {
+		// Accepted sockets inherit the options.
+		var fd int
+		if fd, addrs[i], err = openBound(&d.cfg, addrs[i], unix.SOCK_STREAM, tcp, append([]rawip.Option{reuseAddr, reusePort, noDelay}, keepAlive...)...); err != nil {
+			return nil, err
+		}
+		l.listeners = append(l.listeners, fd)
+		if err := unix.Listen(fd, math.MaxUint16); err != nil {
+			return nil, err
+		}
+	}
+	for _, fd := range append([]int{l.wakeup}, l.listeners...) {
+		if err := unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(fd)}); err != nil {
+			return nil, err
+		}
+	}
+	return l, nil
+}
+
+func (l *loop) run(ctx context.Context) {
+	woken := make(chan struct{})
+	context.AfterFunc(ctx, func() {
+		_, _ = unix.Write(l.wakeup, []byte{1, 0, 0, 0, 0, 0, 0, 0})
+		close(woken)
+	})
+	events := make([]unix.EpollEvent, 128)
+	var nextTick, nextYield time.Duration
+	for ctx.Err() == nil {
+		n, err := unix.EpollWait(l.epoll, events, l.timeout())
+		if err != nil { // a signal
+			continue
+		}
+		l.now = uptime()
+		unfinished := l.unfinished
+		l.unfinished = nil
+		for _, e := range events[:n] {
+			l.handle(e, n)
+		}
+		for _, c := range unfinished {
+			if c.queued = false; c.state == relaying {
+				l.relay(c)
+			}
+		}
+		if l.now >= nextTick {
+			nextTick = l.now + tick
+			l.onTick()
+		}
+		if l.now >= nextYield {
+			nextYield = l.now + yieldEvery
+			runtime.Gosched()
+		}
+	}
+	<-woken
+	l.close()
+}
+
+func (l *loop) timeout() (milliseconds int) {
+	switch {
+	case len(l.unfinished) > 0:
+		return 0
+	case len(l.timed) > 0 || l.paused:
+		return int(tick.Milliseconds())
+	}
+	return -1
+}
+
+// handle takes one event of a batch.
+func (l *loop) handle(e unix.EpollEvent, batch int) {
+	fd := int(e.Fd)
+	if slices.Contains(l.listeners, fd) {
+		// An accept in vain costs more than a poll, so a quiet loop accepts once. A busy loop must keep up.
+		l.accept(fd, 1+batch/4)
+		return
+	}
+	if fd >= len(l.sockets) || l.sockets[fd] == nil || l.sockets[fd].generation != e.Pad {
+		return // the socket was closed earlier in this batch
+	}
+	s := l.sockets[fd]
+	s.note(e.Events)
+	switch c := s.conn; {
+	case c.state == relaying:
+		l.relay(c)
+	case c.state == awaitingHeader:
+		l.readHeader(c)
+	case s == &c.backend:
+		l.continueDial(c)
+	}
+}
+
+func (l *loop) accept(listener, most int) {
+	for range most {
+		switch fd, from, err := accept(listener); err {
+		case nil:
+			l.admit(fd, from)
+		case unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.ENOBUFS:
+			l.warnings.warn("connections to Services wait, because the agent lacks files or memory", "error", err)
+			l.pause(true)
+			return
+		default:
+			return
+		}
+	}
+}
+
+func (l *loop) pause(paused bool) {
+	l.paused = paused
+	for _, fd := range l.listeners {
+		e := unix.EpollEvent{Fd: int32(fd)}
+		if !paused {
+			e.Events = unix.EPOLLIN
+		}
+		_ = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_MOD, fd, &e) // it allocates nothing, so it cannot fail
+	}
+}
+
+func (l *loop) onTick() {
+	if l.paused {
+		l.pause(false)
+	}
+	for c := range l.timed {
+		if l.now >= c.deadline {
+			l.expire(c)
+		}
+	}
+}
+
+// watch polls a socket until it is closed. The events are edge-triggered, so the registration never changes.
+func (l *loop) watch(s *socket) error {
+	if s.fd >= len(l.sockets) {
+		l.sockets = append(l.sockets, make([]*socket, s.fd+1-len(l.sockets))...)
+	}
+	if l.sockets[s.fd] == s {
+		return nil
+	}
+	l.generation++
+	l.sockets[s.fd], s.generation = s, l.generation
+	return unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, s.fd, &unix.EpollEvent{
+		Events: unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLPRI | unix.EPOLLET, Fd: int32(s.fd), Pad: s.generation,
+	})
+}
+
+func (l *loop) closeSocket(s *socket, reset bool) {
+	if s.fd < 0 {
+		return
+	}
+	if s.fd < len(l.sockets) {
+		l.sockets[s.fd] = nil
+	}
+	if reset && !s.broken {
+		resetOnClose(s.fd)
+	}
+	closeFD(s.fd)
+	l.copier.discard(s)
+	*s = socket{conn: s.conn, fd: -1}
+}
+
+func (l *loop) close() {
+	for _, fd := range l.listeners {
+		_ = unix.Shutdown(fd, unix.SHUT_RD) // a child between fork and exec would keep it listening
+		closeFD(fd)
+	}
+	for _, s := range l.sockets {
+		if s != nil {
+			l.finish(s.conn, true)
+		}
+	}
+	l.copier.close()
+	closeFD(l.wakeup)
+	closeFD(l.epoll)
+}

@@ -1,0 +1,131 @@
+package proxy
+
+import (
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// failure is a reason why a client was not served, or was served only by a later backend.
+type failure int
+
+const (
+	dialFailed failure = iota
+	noBackend
+	denied
+	overLimit
+)
+
+var failureNames = [...]string{"dial", "no_backend", "denied", "limit"}
+
+// connectBuckets are the bounds of the histogram of connect times.
+var connectBuckets = [...]time.Duration{250 * time.Microsecond, time.Millisecond, 5 * time.Millisecond, 25 * time.Millisecond, 250 * time.Millisecond, 2 * time.Second}
+
+// stats counts the traffic of a Service, or of a pod's host ports. A UDP session counts as a connection.
+type stats struct {
+	name                types.NamespacedName
+	active              atomic.Int64
+	total               atomic.Uint64
+	toBackend, toClient atomic.Uint64 // bytes
+	failures            [len(failureNames)]atomic.Uint64
+	connects            [len(connectBuckets) + 1]atomic.Uint64
+	connectTime         atomic.Int64
+}
+
+func (s *stats) connected(after time.Duration) {
+	i, _ := slices.BinarySearch(connectBuckets[:], after)
+	s.connects[i].Add(1)
+	s.connectTime.Add(int64(after))
+}
+
+// limiter bounds the connections of the node, and keeps room for other Services while one is flooded.
+type limiter struct {
+	limit  int64
+	active atomic.Int64
+	log    *throttledLog
+}
+
+// acquire admits a connection unless its Service has four times as many as there is room left. One Service
+// therefore gets 80 % of the limit, a second one 80 % of the rest, and so on.
+func (l *limiter) acquire(s *stats) bool {
+	const share = 4
+	s.total.Add(1)
+	if room := l.limit - (l.active.Add(1) - 1); s.active.Add(1) <= share*room {
+		return true
+	}
+	l.release(s)
+	s.failures[overLimit].Add(1)
+	l.log.warn("a Service has too many connections, and new ones are refused; raise the agent's limit of open files, or add nodes",
+		"service", &s.name, "connections", s.active.Load(), "nodeLimit", l.limit)
+	return false
+}
+
+func (l *limiter) release(s *stats) {
+	s.active.Add(-1)
+	l.active.Add(-1)
+}
+
+// throttledLog writes one line a second about events that clients can cause at any rate.
+type throttledLog struct {
+	log  *slog.Logger
+	next atomic.Int64
+}
+
+func (l *throttledLog) warn(message string, args ...any) {
+	if next, now := l.next.Load(), uptime(); int64(now) >= next && l.next.CompareAndSwap(next, int64(now+time.Second)) {
+		l.log.Warn(message, args...)
+	}
+}
+
+// Describe describes nothing, because the series come and go with the Services.
+func (p *Proxy) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector. A Service has series once it has had a client on this node.
+func (p *Proxy) Collect(out chan<- prometheus.Metric) {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc("holt_proxy_"+name, help, append([]string{"namespace", "service"}, labels...), nil)
+	}
+	var (
+		total    = desc("connections_total", "TCP connections and UDP sessions that clients have begun.")
+		active   = desc("active_connections", "Open TCP connections and UDP sessions.")
+		bytes    = desc("bytes_total", "Relayed payload.", "direction")
+		failed   = desc("failures_total", "Failed dials of backends, and refused clients.", "reason")
+		connects = desc("connect_duration_seconds", "Time from accepting a TCP client until a backend has accepted.")
+		limit    = prometheus.NewDesc("holt_proxy_connection_limit", "The most connections and sessions that the node relays.", nil, nil)
+	)
+	out <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(p.cfg.MaxConns))
+	for _, s := range p.usedStats() {
+		namespace, name := s.name.Namespace, s.name.Name
+		out <- prometheus.MustNewConstMetric(total, prometheus.CounterValue, float64(s.total.Load()), namespace, name)
+		out <- prometheus.MustNewConstMetric(active, prometheus.GaugeValue, float64(s.active.Load()), namespace, name)
+		out <- prometheus.MustNewConstMetric(bytes, prometheus.CounterValue, float64(s.toBackend.Load()), namespace, name, "to_backend")
+		out <- prometheus.MustNewConstMetric(bytes, prometheus.CounterValue, float64(s.toClient.Load()), namespace, name, "to_client")
+		for i, reason := range failureNames {
+			out <- prometheus.MustNewConstMetric(failed, prometheus.CounterValue, float64(s.failures[i].Load()), namespace, name, reason)
+		}
+		count, buckets := uint64(0), map[float64]uint64{}
+		for i := range s.connects {
+			if count += s.connects[i].Load(); i < len(connectBuckets) {
+				buckets[connectBuckets[i].Seconds()] = count
+			}
+		}
+		out <- prometheus.MustNewConstHistogram(connects, count, time.Duration(s.connectTime.Load()).Seconds(), buckets, namespace, name)
+	}
+}
+
+func (p *Proxy) usedStats() []*stats {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	all := []*stats{&p.tunnels.stats}
+	for _, s := range p.services {
+		all = append(all, s.stats)
+	}
+	for _, s := range p.hostPortStats {
+		all = append(all, s)
+	}
+	return slices.DeleteFunc(all, func(s *stats) bool { return s.total.Load() == 0 })
+}

@@ -1,0 +1,114 @@
+package proxy
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// protocol is an IP protocol number.
+type protocol uint8
+
+const (
+	tcp protocol = unix.IPPROTO_TCP
+	udp protocol = unix.IPPROTO_UDP
+)
+
+func (p protocol) String() string {
+	if p == udp {
+		return "UDP"
+	}
+	return "TCP"
+}
+
+// protocolOf returns false for a protocol that the proxy does not carry.
+func protocolOf(p corev1.Protocol) (protocol, bool) {
+	switch p {
+	case "", corev1.ProtocolTCP:
+		return tcp, true
+	case corev1.ProtocolUDP:
+		return udp, true
+	}
+	return 0, false
+}
+
+func isPort(number int32) bool { return number >= 1 && number <= 65535 }
+
+// destination is an address that packets are sent to.
+type destination struct {
+	protocol protocol
+	addr     netip.AddrPort
+}
+
+// routeKind says where a route comes from. Of several routes to one destination, the lowest kind is served.
+type routeKind uint8
+
+const (
+	dnsRoute routeKind = iota
+	tunnelRoute
+	allocatedRoute // a ClusterIP or a node port, which the API gives to one Service
+	hostPortRoute
+	localRoute // see UpdateLocal
+	loadBalancerRoute
+	externalIPRoute
+	hostIPRoute // a host port on an address that need not be the node's, and may be a load balancer's
+)
+
+// route says what happens to the traffic of one destination. It is immutable once it is in the table.
+type route struct {
+	to      destination
+	kind    routeKind
+	created time.Time // of the Service or pod
+	stats   *stats
+
+	// serve takes the TCP connections of a route that the agent answers itself. It must not block.
+	serve func(net.Conn)
+
+	// The lists are sorted. backends serve clients on other machines, and inside serves this node and its pods.
+	// A UDP session keeps its backend while that is in serving.
+	backends, inside, serving []netip.AddrPort
+	balancer                  *balancer
+	affinity                  time.Duration
+
+	// exposed and sources are for Interceptor.Expose.
+	exposed bool
+	sources []netip.Prefix
+}
+
+// intercepted reports whether the route can serve a client. r may be nil.
+func (r *route) intercepted() bool {
+	return r != nil && (r.kind <= tunnelRoute || r.serve != nil || len(r.backends)+len(r.inside) > 0)
+}
+
+// reachable returns the backends that a new client may get. r may be nil.
+func (r *route) reachable() []netip.AddrPort {
+	switch {
+	case r == nil:
+		return nil
+	case slices.Equal(r.backends, r.inside):
+		return r.backends
+	}
+	return sorted(slices.Concat(r.backends, r.inside))
+}
+
+// compareRoutes orders the routes to one destination, so that all nodes choose alike.
+func compareRoutes(a, b *route) int {
+	return cmp.Or(cmp.Compare(a.kind, b.kind), a.created.Compare(b.created),
+		cmp.Compare(a.stats.name.Namespace, b.stats.name.Namespace), cmp.Compare(a.stats.name.Name, b.stats.name.Name))
+}
+
+// sorted sorts in place, and removes duplicates.
+func sorted(addrs []netip.AddrPort) []netip.AddrPort {
+	slices.SortFunc(addrs, netip.AddrPort.Compare)
+	return slices.Compact(addrs)
+}
+
+func contains(sorted []netip.AddrPort, addr netip.AddrPort) bool {
+	_, found := slices.BinarySearchFunc(sorted, addr, netip.AddrPort.Compare)
+	return found
+}

@@ -1,0 +1,144 @@
+package proxy
+
+import (
+	"maps"
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/servicefeed"
+)
+
+// apiService leads to the cluster's servers.
+var apiService = types.NamespacedName{Namespace: corev1.NamespaceDefault, Name: "kubernetes"}
+
+// service is a Service with its routes.
+type service struct {
+	servicefeed.Entry
+	stats    *stats
+	routes   []*route
+	reserved []netip.Addr // for Interceptor.Reserve
+	// namesHosts says that the routes depend on the addresses of nodes and servers.
+	namesHosts bool
+}
+
+// topology holds the facts about machines that routes depend on.
+type topology struct {
+	zone           string // of this node
+	nodes, servers map[netip.Addr]bool
+}
+
+// Update takes the Services that have changed.
+func (p *Proxy) Update(changed []servicefeed.Entry) {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	for _, e := range changed {
+		if e.Name != apiService {
+			continue
+		}
+		if servers := endpointAddrs(e); len(servers) > 0 && !maps.Equal(servers, p.topology.servers) {
+			p.topology.servers = servers
+			p.rebuild(p.entries(false))
+		}
+	}
+	p.rebuild(changed)
+}
+
+func endpointAddrs(e servicefeed.Entry) map[netip.Addr]bool {
+	addrs := map[netip.Addr]bool{}
+	for _, slice := range e.Slices {
+		for _, endpoint := range slice.Endpoints {
+			for _, text := range endpoint.Addresses {
+				if ip, err := netip.ParseAddr(text); err == nil {
+					addrs[ip] = true
+				}
+			}
+		}
+	}
+	return addrs
+}
+
+// UpdateNodes reads Config.Nodes again.
+func (p *Proxy) UpdateNodes() {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	old, nodes := p.topology, p.cfg.Nodes()
+	p.topology.nodes = map[netip.Addr]bool{}
+	for _, ip := range p.cfg.NodeIPs {
+		p.topology.nodes[ip] = true
+	}
+	for _, n := range nodes {
+		for _, ip := range dualstack.NodeAddrs(n) {
+			p.topology.nodes[ip] = true
+		}
+		if n.Name == p.cfg.Node {
+			p.topology.zone = n.Labels[corev1.LabelTopologyZone]
+		}
+	}
+	p.tunnels.setNodes(nodes)
+	if moved := old.zone != p.topology.zone; moved || !maps.Equal(old.nodes, p.topology.nodes) {
+		p.rebuild(p.entries(moved))
+	}
+}
+
+// entries returns all Services, or only the Services that name hosts.
+func (p *Proxy) entries(all bool) []servicefeed.Entry {
+	var entries []servicefeed.Entry
+	for _, s := range p.services {
+		if all || s.namesHosts {
+			entries = append(entries, s.Entry)
+		}
+	}
+	return entries
+}
+
+// rebuild replaces the routes of some Services. The caller holds p.updating.
+func (p *Proxy) rebuild(entries []servicefeed.Entry) {
+	var old, now []*route
+	reserved := map[netip.Addr]int{}
+	for _, e := range entries {
+		before := p.services[e.Name]
+		if before == nil {
+			before = &service{stats: &stats{name: e.Name}}
+		}
+		after := &service{Entry: e, stats: before.stats}
+		if proxied(e.Service) {
+			(&builder{cfg: &p.cfg, topology: &p.topology, health: p.healthChecks, service: after, previous: before.routes}).build()
+			p.services[e.Name] = after
+		} else {
+			delete(p.services, e.Name)
+		}
+		old, now = append(old, before.routes...), append(now, after.routes...)
+		for _, ip := range before.reserved {
+			reserved[ip]--
+		}
+		for _, ip := range after.reserved {
+			reserved[ip]++
+		}
+	}
+	p.report(p.table.replace(old, now))
+	p.report(p.reserve(reserved))
+}
+
+// reserve adds to the numbers of Services that have each address.
+func (p *Proxy) reserve(differences map[netip.Addr]int) error {
+	var add, remove []netip.Addr
+	for ip, difference := range differences {
+		switch p.reserved[ip] += difference; p.reserved[ip] {
+		case 0:
+			delete(p.reserved, ip)
+			remove = append(remove, ip)
+		case difference:
+			add = append(add, ip)
+		}
+	}
+	return p.cfg.Interceptor.Reserve(add, remove)
+}
+
+func (p *Proxy) report(err error) {
+	if err != nil {
+		p.log.Warn("a change of Services or host ports is delayed", "error", err)
+	}
+}

@@ -1,0 +1,190 @@
+package proxy
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"log/slog"
+	"net/netip"
+	"os"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/dualstack"
+)
+
+// TunnelAnnotation on a Node says that its proxy accepts tunnels. Its value is TunnelID.
+const TunnelAnnotation = "holt.dev/proxy-tunnel"
+
+const (
+	// tunnelPort is privileged, so no user's program can take it while the agent is down.
+	tunnelPort = 72
+
+	// A header holds the client's address, the backend's address and port, and a MAC. A probe names no backend.
+	// It begins a TCP connection, and each datagram in both directions.
+	signedSize = 16 + 16 + 2
+	headerSize = signedSize + 16
+
+	// The exit answers a TCP header, and a probe, with one of these bytes.
+	backendRefused, backendAccepted = 0, 1
+
+	// A tunnel is probed only while clients want it.
+	probeTimeout, probeTries     = time.Second, 3
+	probeWhileUp, probeWhileDown = 10 * time.Second, time.Second
+)
+
+func sign(key, message []byte) []byte {
+	mac := hmac.New(sha256.New, key)
+	mac.Write(message)
+	return mac.Sum(nil)
+}
+
+func tunnelKey(secret []byte) []byte { return sign(secret, []byte("holt proxy tunnel v1")) }
+
+// TunnelID is equal for proxies with the same protocol and Config.Secret. It does not reveal the secret.
+func TunnelID(secret []byte) string { return hex.EncodeToString(sign(tunnelKey(secret), nil)[:8]) }
+
+// tunnelEnd returns where the node with this pod subnet accepts tunnels.
+func tunnelEnd(proto protocol, subnet netip.Prefix) destination {
+	return destination{proto, netip.AddrPortFrom(subnet.Addr(), tunnelPort)}
+}
+
+// tunnels carry the address of an outside client from the entry node to the exit, which is the backend's node.
+type tunnels struct {
+	cfg    *Config
+	dialer *dialer
+	key    []byte
+	probes *handlers
+	log    *slog.Logger
+	stats  stats // of this node as an exit
+	exits  atomic.Pointer[map[destination]*exit]
+}
+
+// exit is another node's end of tunnels.
+type exit struct {
+	to        destination
+	down      atomic.Bool
+	probing   atomic.Bool
+	lastProbe atomic.Int64 // uptime
+}
+
+// setNodes must not be called concurrently.
+func (t *tunnels) setNodes(nodes []*corev1.Node) {
+	id, old, exits := TunnelID(t.cfg.Secret), value(t.exits.Load()), map[destination]*exit{}
+	for _, n := range nodes {
+		if n.Name == t.cfg.Node || n.Annotations[TunnelAnnotation] != id {
+			continue
+		}
+		for _, subnet := range dualstack.PodSubnets(n) {
+			for _, to := range []destination{tunnelEnd(tcp, subnet), tunnelEnd(udp, subnet)} {
+				if exits[to] = old[to]; exits[to] == nil {
+					exits[to] = &exit{to: to}
+				}
+			}
+		}
+	}
+	t.exits.Store(&exits)
+}
+
+// exitFor returns the exit through which a client reaches a backend, or nil for a direct dial.
+func (t *tunnels) exitFor(client netip.Addr, backend destination) *exit {
+	if t.cfg.isInside(client) {
+		return nil
+	}
+	e := (*t.exits.Load())[tunnelEnd(backend.protocol, t.cfg.subnetOf(backend.addr.Addr()))]
+	if e == nil || !t.isUp(e) {
+		return nil
+	}
+	return e
+}
+
+// isUp returns the last known state, and starts a probe if one is due.
+func (t *tunnels) isUp(e *exit) bool {
+	down, interval := e.down.Load(), probeWhileUp
+	if down {
+		interval = probeWhileDown
+	}
+	last := time.Duration(e.lastProbe.Load())
+	if (last == 0 || uptime()-last > interval) && e.probing.CompareAndSwap(false, true) {
+		if !t.probes.start(func(ctx context.Context) { t.probe(ctx, e) }) {
+			e.probing.Store(false)
+		}
+	}
+	return !down
+}
+
+func (t *tunnels) probe(ctx context.Context, e *exit) {
+	up := false
+	for try := 0; !up && try < probeTries; try++ {
+		if up = t.answers(ctx, e); ctx.Err() != nil {
+			return
+		}
+	}
+	t.setUp(e, up)
+	e.lastProbe.Store(int64(uptime()))
+	e.probing.Store(false)
+}
+
+func (t *tunnels) answers(ctx context.Context, e *exit) bool {
+	fd, header, err := t.dial(e, netip.Addr{}, netip.AddrPort{})
+	if err != nil {
+		return false
+	}
+	conn := os.NewFile(uintptr(fd), "tunnel")
+	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	_ = conn.SetDeadline(time.Now().Add(probeTimeout))
+	if _, err = conn.Write(header); err == nil {
+		_, err = conn.Read(header)
+	}
+	return err == nil
+}
+
+func (t *tunnels) setUp(e *exit, up bool) {
+	switch wasDown := e.down.Swap(!up); {
+	case up && wasDown:
+		t.log.Info("another node's proxy answers again", "address", e.to.addr, "protocol", e.to.protocol)
+	case !up && !wasDown:
+		t.log.Warn("another node's proxy does not answer, so its pods see this node's address instead of the client's; check its agent and firewall",
+			"address", e.to.addr, "protocol", e.to.protocol)
+	}
+}
+
+// dial connects to an exit, and returns the header to send.
+func (t *tunnels) dial(e *exit, client netip.Addr, backend netip.AddrPort) (int, []byte, error) {
+	fd, from, err := t.dialer.dialFrom(t.cfg.gateway(e.to.addr.Addr()), e.to)
+	clientIP, backendIP := client.As16(), backend.Addr().As16()
+	header := append(append(make([]byte, 0, headerSize), clientIP[:]...), backendIP[:]...)
+	header = binary.BigEndian.AppendUint16(header, backend.Port())
+	return fd, append(header, t.mac(e.to.protocol, from, header)...), err
+}
+
+// mac covers the entry's socket too, so a recorded header is useless from another address.
+func (t *tunnels) mac(proto protocol, entry netip.AddrPort, signed []byte) []byte {
+	return sign(t.key, entry.AppendTo(append([]byte{byte(proto)}, signed...)))[:headerSize-signedSize]
+}
+
+// isEntry reports whether an address is the first of a pod subnet. No pod can send from such an address.
+func (t *tunnels) isEntry(ip netip.Addr) bool {
+	return t.cfg.ClusterCIDRs.Contains(ip) && ip == t.cfg.subnetOf(ip).Addr()
+}
+
+// verify returns a header's client, and a route to its backend. The route has no backend unless that is a pod
+// of this node. The route is nil if no proxy of the cluster has written the header.
+func (t *tunnels) verify(proto protocol, entry netip.AddrPort, header []byte) (netip.Addr, *route) {
+	if len(header) < headerSize || !t.isEntry(entry.Addr()) || !hmac.Equal(header[signedSize:headerSize], t.mac(proto, entry, header[:signedSize])) {
+		return netip.Addr{}, nil
+	}
+	client, ip := netip.AddrFrom16([16]byte(header)).Unmap(), netip.AddrFrom16([16]byte(header[16:])).Unmap()
+	r := &route{to: destination{protocol: proto}, kind: tunnelRoute, stats: &t.stats}
+	if t.cfg.PodCIDRs.Contains(ip) && ip != t.cfg.gateway(ip) && ip.Is4() == client.Is4() {
+		r.backends = []netip.AddrPort{netip.AddrPortFrom(ip, binary.BigEndian.Uint16(header[32:]))}
+		r.inside = r.backends
+	}
+	return client, r
+}

@@ -1,0 +1,42 @@
+package agent
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/servicefeed"
+)
+
+// startProxy needs the node's network and its DNS server.
+func startProxy(a *agent) (*proxy.Proxy, error) {
+	g := a.grant.Cluster
+	return proxy.Start(proxy.Config{
+		Node: a.Name, NodeIPs: a.nodeIPs, PodCIDRs: dualstack.PodSubnets(a.node), ClusterCIDRs: g.ClusterCIDRs(), ServiceCIDRs: g.ServiceCIDRs(),
+		Nodes: a.cluster.nodes.List, Secret: a.grant.GossipKey,
+		Interceptor: a.network, DNS: a.dns, DNSAddr: netip.AddrPortFrom(g.DNS, 53),
+	}, a.Log)
+}
+
+// feedProxy starts the loops that pass Services and host ports to the proxy, and the servers' addresses to the client.
+func feedProxy(ctx context.Context, wg *sync.WaitGroup, a *agent) {
+	wg.Go(func() {
+		select {
+		case <-a.cluster.nodes.Synced(): // no Service may capture or dial their addresses
+		case <-ctx.Done():
+			return
+		}
+		a.proxy.UpdateNodes()
+		a.cluster.feed.Follow(ctx, func(changed []servicefeed.Entry) {
+			a.client.SetServers(a.cluster.servers(slices.Concat(a.grant.Servers, a.Join)))
+			a.proxy.Update(changed)
+		})
+	})
+	a.hostPorts.raise() // static pods may be running already
+	wg.Go(func() {
+		onChange(ctx, a.hostPorts, 0, func() { a.proxy.UpdateHostPorts(a.desired.Pods(), a.network.Addresses()) })
+	})
+}
