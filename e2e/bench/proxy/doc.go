@@ -1,10 +1,9 @@
-// Command proxy compares the Service proxies of two holt binaries: small requests and new connections from a pod
-// through a ClusterIP, and the agent's CPU time and memory, with 10 and with 5,000 Services.
+// Command proxy measures the Service proxy beside HAProxy in TCP mode, on the same path between the same two pods.
+// It also measures how soon the proxies of many hosts follow a pod's readiness.
 //
-//	go run ./e2e/bench/proxy OLD NEW
-//	go run ./e2e/bench/proxy -services 20 -rounds 1 -for 100ms OLD NEW
+//	go run ./e2e/bench/proxy
+//	go run ./e2e/bench/proxy -services 0 -hosts 0 -rounds 3
 //
-// Each binary starts a local cluster of one server and one agent. The clusters are measured in turn, so a busy
-// machine slows both alike. The table has the medians of the rounds, and the ratio NEW/OLD. The clusters are removed
-// at the end, also after an interrupt. It needs root, and the images of make images.
+// docs/benchmarks.md has the method. It needs root, haproxy, nft, and the results of make build images kubectl.
+// The local clusters are removed at the end, also after an interrupt.
 package main

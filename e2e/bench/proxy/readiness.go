@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"syscall"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/e2e/bench/figures"
+	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/client"
+)
+
+// measureReadiness switches a pod's readiness gate, and waits until the node ports of all agents accept or refuse.
+func measureReadiness(ctx context.Context, c *harness.Cluster, table *figures.Table) error {
+	const gate, changes, warmUp = "example.com/open", 100, 2
+	pod, service := newPod("server", "echo", fmt.Sprint(echoPort)), newService(0)
+	pod.Spec.ReadinessGates, service.Spec.Type = []corev1.PodReadinessGate{{ConditionType: gate}}, corev1.ServiceTypeNodePort
+	if err := errors.Join(c.API.Create(ctx, harness.PodsKind, pod), c.API.Create(ctx, harness.Services, service)); err != nil {
+		return err
+	}
+	var times []time.Duration
+	for i := range warmUp + changes {
+		time.Sleep(100 * time.Millisecond)
+		status, start := []corev1.ConditionStatus{corev1.ConditionTrue, corev1.ConditionFalse}[i%2], time.Now()
+		if err := c.API.Do(ctx, client.Request{
+			Method: http.MethodPatch, Path: client.Path(harness.PodsKind, pod.Namespace, pod.Name, "status"), ContentType: string(types.StrategicMergePatchType),
+			Body: map[string]any{"status": corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: gate, Status: status}}}},
+		}, nil); err != nil {
+			return err
+		}
+		for _, agent := range c.Agents() {
+			if err := awaitPort(ctx, fmt.Sprint(agent.Address, ":", service.Spec.Ports[0].NodePort), status == corev1.ConditionTrue); err != nil {
+				return err
+			}
+		}
+		times = append(times, time.Since(start))
+	}
+	for _, p := range []int{50, 99} {
+		table.Rows = append(table.Rows, []string{fmt.Sprintf("a change of readiness reaches %d hosts, p%d, ms", *hosts, p), "1", "",
+			fmt.Sprintf("%.1f", figures.Percentile(times[warmUp:], p).Seconds()*1e3)})
+	}
+	return nil
+}
+
+func awaitPort(ctx context.Context, addr string, open bool) error {
+	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+		conn, err := net.DialTimeout("tcp4", addr, timeout)
+		if err == nil {
+			_ = conn.Close()
+		}
+		if open && err == nil || !open && errors.Is(err, syscall.ECONNREFUSED) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s does not follow the pod's readiness: %w", addr, ctx.Err())
+}
