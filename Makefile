@@ -240,7 +240,8 @@ suite-aggregator:
 		-o $(SUITE)/sample-apiserver k8s.io/sample-apiserver
 
 conformance: build images kubectl test-packages suite $(if $(filter e2e/suite/quick.txt,$(LIST)),,suite-aggregator)
-	go run ./e2e/suite -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL))
+	go run ./e2e/suite -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL)) \
+		$(if $(filter e2e/suite/services.txt,$(LIST)),-like-cloud)
 
 # A few quick ones, on a machine that has built the suite for make conformance.
 conformance-quick:

@@ -39,6 +39,8 @@ type Size struct {
 	Servers, Agents int
 	// Combined gives each server an agent, and the API a virtual IP.
 	Combined bool
+	// LoadBalancers gives Services of that type addresses of their own.
+	LoadBalancers bool
 	// IPFamily is IPv4 by default.
 	IPFamily localcluster.IPFamily
 }
@@ -47,7 +49,7 @@ type Size struct {
 func Up(ctx context.Context, p Programs, name string, size Size, log *slog.Logger) (*Cluster, error) {
 	s, err := localcluster.Up(ctx, localcluster.Options{
 		Name: name, Servers: size.Servers, Agents: size.Agents, Binary: p.Holt, Images: p.Images, Log: log,
-		ServerAgents: size.Combined, VirtualIP: size.Combined, IPFamily: size.IPFamily,
+		ServerAgents: size.Combined, VirtualIP: size.Combined, IPFamily: size.IPFamily, LoadBalancers: size.LoadBalancers,
 	})
 	if err != nil {
 		return nil, err

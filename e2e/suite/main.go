@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/localcluster"
 )
 
 // namePrefix begins the names of the local clusters of this command.
@@ -38,7 +39,8 @@ type options struct {
 	suite    string // the folder of e2e.test
 	out      string // the folder of the report
 	size     harness.Size
-	parallel int // how many tests run at once
+	parallel int  // how many tests run at once
+	cloud    bool // see likeInCloud
 	selection
 	flags []string // more flags for e2e.test
 }
@@ -53,6 +55,7 @@ func parse(args []string) (options, error) {
 	flags.IntVar(&o.size.Servers, "servers", 3, "number of servers")
 	flags.IntVar(&o.size.Agents, "agents", 2, "number of agents; the suite wants at least two")
 	flags.StringVar((*string)(&o.size.IPFamily), "ip-family", "", "ipv4 (the default), ipv6 or dual")
+	flags.BoolVar(&o.cloud, "like-cloud", false, "six agents in three zones, and the suite on an IPv4 host outside their network")
 	flags.IntVar(&o.parallel, "parallel", 1, "number of tests that run at once; [Serial] tests run alone, after the others")
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -60,7 +63,11 @@ func parse(args []string) (options, error) {
 	o.flags = flags.Args()
 	if o.suite == "" || o.parallel < 1 || (o.focus == "") == (o.list == "") {
 		return o, errors.New("usage: suite -suite FOLDER (-focus REGEXP | -list FILE) [-parallel N] [-out FOLDER] [-servers N] [-agents N] " +
-			"[-ip-family FAMILY] [-- FLAGS]")
+			"[-ip-family FAMILY] [-like-cloud] [-- FLAGS]")
+	}
+	o.size.LoadBalancers = true
+	if o.cloud {
+		o.size.Agents, o.size.IPFamily = max(o.size.Agents, cloudAgents), localcluster.IPv4
 	}
 	var err error
 	o.out, err = filepath.Abs(o.out) // ginkgo runs the tests in the suite's folder
@@ -97,7 +104,12 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		err = errors.Join(err, c.Down(ctx))
 	}()
 	measured := o.beginResult()
-	failure := o.test(ctx, c, pattern)
+	var failure error
+	if o.cloud {
+		failure = likeInCloud(ctx, c, func() error { return o.test(ctx, c, pattern) })
+	} else {
+		failure = o.test(ctx, c, pattern)
+	}
 	if ctx.Err() != nil {
 		failure, names = errors.Join(ctx.Err(), failure), nil // what did not run is not missing
 	}

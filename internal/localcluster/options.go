@@ -50,6 +50,8 @@ type Options struct {
 	IPFamily IPFamily
 	// VirtualIP gives the API an address that outlives any server. The kubeconfig names it.
 	VirtualIP bool
+	// LoadBalancers gives the Services of that type a range in the hosts' network.
+	LoadBalancers bool
 	// ServerAgents runs an agent on each server's host too.
 	ServerAgents bool
 	// Images is a folder that every agent imports images from; "" for none.
@@ -86,6 +88,9 @@ func (o Options) complete() (Options, error) {
 	}
 	if o.Agents < 0 || o.Agents > maxAgents {
 		return o, fmt.Errorf("a sandbox has from 0 to %d agents, not %d", maxAgents, o.Agents)
+	}
+	if o.LoadBalancers && o.Agents > maxAgentsBesideBalancers {
+		return o, fmt.Errorf("--load-balancers leaves addresses for %d agents, not %d", maxAgentsBesideBalancers, o.Agents)
 	}
 	if o.Timeout < 0 {
 		return o, fmt.Errorf("the timeout must be positive, not %s", o.Timeout)

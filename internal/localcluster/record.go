@@ -125,6 +125,9 @@ func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 	if o.VirtualIP {
 		args = append(args, "--virtual-ip", r.IPFamily.primary(hostAddress(r.Subnet, RoleServer, 0)).String())
 	}
+	if o.LoadBalancers {
+		args = append(args, "--load-balancer-range", r.balancerRanges())
+	}
 	if o.ServerAgents {
 		args = append(args, "--agent", "--agent-config", host.agentConfig)
 	}

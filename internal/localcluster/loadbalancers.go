@@ -1,0 +1,10 @@
+package localcluster
+
+// maxAgentsBesideBalancers leaves the addresses from .200 on to load balancers.
+const maxAgentsBesideBalancers = 99
+
+// balancerRanges returns the value of --load-balancer-range.
+func (r *record) balancerRanges() string {
+	first, last := hostAddress(r.Subnet, RoleAgent, maxAgentsBesideBalancers+1), hostAddress(r.Subnet, RoleAgent, maxAgents)
+	return r.IPFamily.flag(first.String()+"-"+last.String(), toIPv6(first).String()+"-"+toIPv6(last).String())
+}
