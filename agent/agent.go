@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/image/control"
 	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/proxy"
@@ -47,17 +48,18 @@ type agent struct {
 	node    *corev1.Node
 	nodeIPs dualstack.Addrs
 
-	images  *image.Store
-	network *network.Network
-	proxy   *proxy.Proxy
-	dns     *dns.Server
-	pods    *pods.Manager
-	fence   *fence.Fence
-	static  *static.Pods
-	desired *desired
-	health  *nodeHealth
-	synced  chan struct{} // closed when all pods of the API and all Services are known
-	pool    *gossip.Pool
+	images       *image.Store
+	network      *network.Network
+	wireGuardKey wireguard.Key
+	proxy        *proxy.Proxy
+	dns          *dns.Server
+	pods         *pods.Manager
+	fence        *fence.Fence
+	static       *static.Pods
+	desired      *desired
+	health       *nodeHealth
+	synced       chan struct{} // closed when all pods of the API and all Services are known
+	pool         *gossip.Pool
 
 	// What has changed: the pods of this node, and of those the mirrors, all nodes, this agent's Node and its subnet,
 	// and the volumes that are folders of this node.
@@ -124,9 +126,14 @@ func (a *agent) run(ctx context.Context) error {
 		a.id.Keep(ctx, sign, func(id pki.Identity) error { return id.Save(a.data(identityDir)) }, a.Log)
 	})
 
+	encrypted, err := loadWireGuard(a)
+	if err != nil {
+		return err
+	}
 	registrar := node.New(node.Config{Name: a.Name, IPs: a.nodeIPs, StreamPort: StreamPort, DataDir: a.DataDir,
 		Version: a.Version, Allocatable: a.allocatable, Health: func() node.Health { return a.health.status() },
 		Annotations: map[string]string{localvolume.PathAnnotation: a.data("volumes"), fencing.Annotation: "true",
+			wireguard.Annotation:      encrypted.String(),
 			network.OverlayAnnotation: string(a.Overlay), gossip.PortAnnotation: a.pool.Port(),
 			proxy.TunnelAnnotation: proxy.TunnelID(a.grant.GossipKey)},
 	}, node.Via(a.client), a.Log)

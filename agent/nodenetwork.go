@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/agent/dns"
 	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -20,6 +21,7 @@ func (a *agent) openNetwork(ctx context.Context) (err error) {
 	g := a.grant.Cluster
 	if a.network, err = network.Setup(ctx, network.Config{Node: a.Name, NodeIPs: a.nodeIPs, PodCIDRs: dualstack.PodSubnets(a.node),
 		ClusterCIDRs: g.ClusterCIDRs(), ServiceCIDRs: g.ServiceCIDRs(), StateDir: a.data("network"), Overlay: a.Overlay,
+		WireGuardKey:     a.wireGuardKey,
 		AddressesChanged: a.hostPorts.raise,
 		Warn:             func(reason, message string) { a.cluster.recordNode(corev1.EventTypeWarning, reason, message) },
 	}, a.Log); err != nil {
@@ -49,7 +51,7 @@ func setPeers(net *network.Network, nodes []*corev1.Node, log *slog.Logger) {
 	for _, n := range nodes {
 		if ips, subnets := dualstack.NodeAddrs(n), dualstack.PodSubnets(n); len(ips) > 0 && len(subnets) > 0 { // otherwise it is not registered yet
 			peers = append(peers, network.Peer{Node: n.Name, NodeIPs: ips, PodCIDRs: subnets,
-				Overlay: network.Overlay(n.Annotations[network.OverlayAnnotation])})
+				Overlay: network.Overlay(n.Annotations[network.OverlayAnnotation]), WireGuard: n.Annotations[wireguard.Annotation]})
 		}
 	}
 	slices.SortFunc(peers, func(x, y network.Peer) int { return cmp.Compare(x.Node, y.Node) })

@@ -12,12 +12,12 @@ import (
 	"github.com/holt-project/holt/server/controllers/servicecidr"
 )
 
-// vxlanPort is the port of the agents' overlay.
-const vxlanPort = 4789
+// The ports of the tunnels between agents.
+const vxlanPort, wireGuardPort = 4789, 51872
 
 // reservedPorts lists the ports of servers and agents. An agent beside a server gossips on the next port.
 func reservedPorts(c *Config) portclaim.Reserved {
-	return portclaim.Reserved{int32(c.Port), int32(c.GossipPort), int32(c.GossipPort) + 1, AgentPort, vxlanPort}
+	return portclaim.Reserved{int32(c.Port), int32(c.GossipPort), int32(c.GossipPort) + 1, AgentPort, vxlanPort, wireGuardPort}
 }
 
 func validateLoadBalancers(c *Config) error {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -44,6 +45,8 @@ type Config struct {
 	ServiceCIDRs dualstack.Prefixes
 	StateDir     string // made when it does not exist
 	Overlay      Overlay
+	// WireGuardKey is the private key for traffic to other nodes. The zero key turns encryption off.
+	WireGuardKey wireguard.Key
 	// AddressesChanged is called when the result of Addresses may have changed. It must not block, and may be nil.
 	AddressesChanged func()
 	// Warn reports a fault that needs an administrator, for an event of the Node. It may be nil.
@@ -55,6 +58,8 @@ type stack struct {
 	nodeIP                    netip.Addr
 	subnet, cluster, services netip.Prefix
 }
+
+func (c Config) encrypts() bool { return c.WireGuardKey != wireguard.Key{} }
 
 func (c Config) stacks() []stack {
 	var stacks []stack

@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/holt-project/holt/agent/network/wireguard"
 )
 
 // The functions of this file act on the namespace of the calling thread.
@@ -67,7 +69,7 @@ func (f *forwarding) keepAdvertisements() error {
 		}
 		f.advertised = nil
 		for _, e := range entries {
-			if link := e.Name(); !slices.Contains([]string{"all", "default", "lo", overlayLink}, link) && !isPodLink(link) &&
+			if link := e.Name(); !slices.Contains([]string{"all", "default", "lo", overlayLink, wireguard.Link}, link) && !isPodLink(link) &&
 				sysctl(sysctlsIPv6+link+"/forwarding") == "0" {
 				f.advertised = append(f.advertised, link)
 			}

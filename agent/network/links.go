@@ -36,8 +36,9 @@ func LinkName(uid string) string {
 
 // links are the veth pairs between the node and its pods.
 type links struct {
-	node    *node
-	overlay *overlay
+	node       *node
+	overlay    *overlay
+	encryption *encryption
 }
 
 func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addrs []netip.Addr) error {
@@ -141,19 +142,16 @@ func (l *links) mtu() (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	headers := max(l.overlay.headers(), l.encryption.headers())
 	if up.Attrs().Name == "lo" {
-		return ethernet - l.overlay.headers(), nil
+		return ethernet - headers, nil
 	}
-	return up.Attrs().MTU - l.overlay.headers(), nil
+	return up.Attrs().MTU - headers, nil
 }
 
 // remove removes a pod's link, if there is one.
 func (l *links) remove(name string) error {
-	link, err := l.node.nl.LinkByName(name)
-	if err == nil {
-		err = l.node.nl.LinkDel(link)
-	}
-	return ignore(err, unix.ENODEV)
+	return removeLink(l.node, name)
 }
 
 // removeAllBut removes all pod links but those named in keep. Their routes go with them.

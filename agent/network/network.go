@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/firewall"
 )
@@ -82,12 +83,16 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 		cfg.Warn = func(string, string) {}
 	}
 	overlay := &overlay{node: node, use: cfg.Overlay, stacks: cfg.stacks()}
+	encryption := &encryption{cfg: cfg, node: node, warned: map[string]bool{}}
+	if cfg.encrypts() {
+		encryption.device = &wireguard.Device{PrivateKey: cfg.WireGuardKey, Links: node.nl, Enter: node.enter, Log: log}
+	}
 	wakeups := &wakeups{signal: make(chan struct{}, 1)}
 	tables := &tables{node: node, wake: wakeups.forTables}
 	n := &Network{
 		cfg: cfg, log: log, node: node, overlay: overlay, wakeups: wakeups, tables: tables, filter: newFilter(cfg, tables),
-		links:   &links{node: node, overlay: overlay},
-		peering: &peering{cfg: cfg, node: node, overlay: overlay, probers: map[int]*prober{}},
+		links:   &links{node: node, overlay: overlay, encryption: encryption},
+		peering: &peering{cfg: cfg, node: node, overlay: overlay, encryption: encryption, probers: map[int]*prober{}},
 	}
 	for _, s := range cfg.stacks() {
 		n.firewalls = append(n.firewalls, newFirewalls(s, cfg.Warn, log))
@@ -108,6 +113,9 @@ func (n *Network) setup() error {
 			return err
 		}
 	}
+	if _, err := n.peering.encryption.ensure(); err != nil {
+		return err
+	}
 	if _, err := n.ensureRouting(); err != nil {
 		return err
 	}
@@ -118,6 +126,7 @@ func (n *Network) setup() error {
 func (n *Network) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.peering.encryption.close()
 	n.node.close()
 }
 
@@ -127,7 +136,7 @@ func (n *Network) Teardown() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	err := errors.Join(
-		n.links.removeAllBut(nil), n.overlay.remove(),
+		n.links.removeAllBut(nil), n.overlay.remove(), n.peering.encryption.remove(),
 		removeRoutes(n.node), removeRules(n.node), n.filter.remove())
 	for _, f := range n.firewalls {
 		err = errors.Join(err, n.node.enter(func() error { return firewall.Remove(f.traffic.Name) }))

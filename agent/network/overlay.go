@@ -1,7 +1,6 @@
 package network
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -70,11 +69,7 @@ func (o *overlay) routes(subnets []remoteSubnet) ([]netlink.Route, error) {
 	}
 	var wanted []netlink.Route
 	for _, s := range subnets {
-		wanted = append(wanted, netlink.Route{
-			Table: unix.RT_TABLE_MAIN, LinkIndex: vx.Attrs().Index, Dst: ipnet(s.prefix), Gw: overlayGateway(s).AsSlice(),
-			// Answers to the overlay's own address come back through it, which a strict reverse-path check wants.
-			Flags: int(netlink.FLAG_ONLINK), Src: s.local.subnet.Addr().AsSlice(),
-		})
+		wanted = append(wanted, tunnelRoute(vx, s, overlayGateway(s)))
 	}
 	return wanted, o.setNeighbours(vx, subnets)
 }
@@ -110,12 +105,8 @@ func (o *overlay) ensure() (netlink.Link, error) {
 	if link.Attrs().Flags&net.FlagUp == 0 {
 		err = o.node.nl.LinkSetUp(link)
 	}
-	for _, s := range o.stacks {
-		addressed, listErr := o.node.linksWith(s.subnet.Addr())
-		if err = errors.Join(err, listErr); err == nil && !slices.Contains(addressed, link.Attrs().Index) {
-			err = errors.Join(o.node.nl.AddrReplace(link, singleAddress(s.subnet.Addr(), netlink.SCOPE_LINK)),
-				awaitAddress(context.Background(), o.node.nl, link, s.subnet.Addr())) // a route's source must be complete
-		}
+	if err == nil {
+		err = addressTunnel(o.node, link, o.stacks)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("configure the overlay, which needs UDP port %d: %w", overlayPort, err)
@@ -142,16 +133,7 @@ func (o *overlay) make(up netlink.Link) (netlink.Link, error) {
 	return o.node.nl.LinkByName(overlayLink)
 }
 
-func (o *overlay) remove() error {
-	link, err := o.node.nl.LinkByName(overlayLink)
-	if err == nil {
-		err = o.node.nl.LinkDel(link)
-	}
-	if err := ignore(err, unix.ENODEV); err != nil {
-		return fmt.Errorf("remove the overlay: %w", err)
-	}
-	return nil
-}
+func (o *overlay) remove() error { return removeLink(o.node, overlayLink) }
 
 // setNeighbours tells the overlay where each peer is: its overlay address has a MAC, and the MAC a node.
 func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {

@@ -20,6 +20,8 @@ type Peer struct {
 	// Overlay is the peer's setting, from OverlayAnnotation. It is empty for an older agent, which uses the overlay
 	// only across routers.
 	Overlay Overlay
+	// WireGuard is the value of wireguard.Annotation. It is empty for a peer without WireGuard.
+	WireGuard string
 }
 
 // remoteSubnet is a peer's pod subnet in one family. Each has its own path, since a network may treat the families differently.
@@ -81,14 +83,16 @@ const (
 	noPath path = iota
 	directPath
 	overlayPath
+	encryptedPath
 )
 
 // peering decides how other nodes' pods are reached.
 type peering struct {
-	cfg     Config
-	node    *node
-	overlay *overlay
-	probers map[int]*prober // by family; the map does not change
+	cfg        Config
+	node       *node
+	overlay    *overlay
+	encryption *encryption
+	probers    map[int]*prober // by family; the map does not change
 
 	subnets []remoteSubnet
 	known   bool // until the peers are known, the routes of the previous agent stay
@@ -142,6 +146,9 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 // choose returns the path to a subnet, and whether probes decide it. Both ends of a pair come to the same choice, because
 // a node without the VXLAN device cannot receive from the overlay.
 func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
+	if pg.encryption.covers(s.peer) {
+		return encryptedPath, false, nil
+	}
 	settings := []Overlay{pg.cfg.Overlay, s.peer.Overlay}
 	routed, err := isBehindRouter(pg.node, s.nodeIP)
 	if err != nil && s.nodeIP != s.peer.NodeIPs[0] {
@@ -181,9 +188,10 @@ func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed
 			Table: unix.RT_TABLE_MAIN, Dst: ipnet(s.prefix), Gw: s.nodeIP.AsSlice(), Src: s.local.nodeIP.AsSlice(),
 		})
 	}
-	changed, err = rs.reconcile(stale, wanted)
+	encrypted, encryptionErr := pg.encryption.routes(byPath[encryptedPath])
+	changed, err = rs.reconcile(stale, append(wanted, encrypted...))
 	if len(byPath[overlayPath]) == 0 {
 		overlayErr = pg.overlay.remove()
 	}
-	return changed, errors.Join(overlayErr, err)
+	return changed, errors.Join(overlayErr, encryptionErr, err)
 }

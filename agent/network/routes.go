@@ -46,6 +46,9 @@ func fixedRoutes(cfg Config, serviceRanges []netip.Prefix) []netlink.Route {
 		// A packet to a pod that is gone must not leave by the default route, and a dial to it fails at once.
 		unused := netlink.Route{Dst: ipnet(s.subnet), Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_MAIN}
 		fixed = append(fixed, own, local(localTable, everything(s.nodeIP)), unused)
+		if cfg.encrypts() {
+			fixed = append(fixed, leakGuard(s))
+		}
 	}
 	return fixed
 }

@@ -33,7 +33,7 @@ type Config struct {
 	StreamPort int32
 	DataDir    string
 	Version    string
-	// Annotations that the Node has besides others.
+	// Annotations that the Node has besides others. An empty value removes its key.
 	Annotations map[string]string
 	// Allocatable is what pods may take of a capacity; nil means all.
 	Allocatable func(capacity corev1.ResourceList) corev1.ResourceList
@@ -119,7 +119,7 @@ func pause(ctx context.Context) error {
 func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
 	n, err := r.api.Get(ctx, r.cfg.Name)
 	if apierrors.IsNotFound(err) {
-		n = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: r.cfg.Name, Labels: r.labels(), Annotations: maps.Clone(r.cfg.Annotations)}}
+		n = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: r.cfg.Name, Labels: r.labels(), Annotations: r.annotated(nil)}}
 		if err := r.api.Create(ctx, n); err != nil {
 			return nil, err
 		}
@@ -128,7 +128,7 @@ func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	labels, annotations := with(n.Labels, r.labels()), with(n.Annotations, r.cfg.Annotations)
+	labels, annotations := with(n.Labels, r.labels()), r.annotated(n.Annotations)
 	if !maps.Equal(labels, n.Labels) || !maps.Equal(annotations, n.Annotations) {
 		n.Labels, n.Annotations = labels, annotations
 		return n, r.api.Update(ctx, n)
@@ -244,4 +244,14 @@ func set(s *corev1.NodeStatus, t corev1.NodeConditionType, status corev1.Conditi
 		return
 	}
 	s.Conditions = append(s.Conditions, next)
+}
+
+func (r *Registrar) annotated(have map[string]string) map[string]string {
+	all := with(have, r.cfg.Annotations)
+	for key, value := range r.cfg.Annotations {
+		if value == "" {
+			delete(all, key)
+		}
+	}
+	return all
 }

@@ -1,0 +1,161 @@
+package wireguard
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+)
+
+const (
+	// Link is the name of the network interface.
+	Link = "wg-holt"
+	// Port is not WireGuard's usual one, which an administrator's own VPN may have.
+	Port = 51872
+	// Overhead is what the headers take over IPv6. A peer's endpoint may be of either family.
+	Overhead = 80
+
+	// keepalive is shorter than the 30 s for which a NAT remembers a UDP flow at least.
+	keepalive = 25 * time.Second
+)
+
+// Peer is another node.
+type Peer struct {
+	Identity
+	// Subnets are the only addresses that the peer may send from.
+	Subnets []netip.Prefix
+	// Keepalive holds the way through a NAT open.
+	Keepalive bool
+}
+
+// backend is an implementation of WireGuard.
+type backend interface {
+	configure(wgtypes.Config) error
+	// peers returns the peers that an earlier process has left.
+	peers() ([]wgtypes.Peer, error)
+	close()
+}
+
+// Device is the link with its peers. All exported fields are required.
+type Device struct {
+	PrivateKey Key
+	// Links and Enter reach the node's network namespace.
+	Links *netlink.Handle
+	Enter func(func() error) error
+	Log   *slog.Logger
+
+	backend backend
+	index   int
+	peers   map[Key]Peer
+	// connected has the peers whose working endpoint an earlier process has left.
+	connected map[Key]bool
+}
+
+// Ensure makes the link, or makes it again if it is gone. SetPeers must follow.
+func (d *Device) Ensure(mtu int) (netlink.Link, error) {
+	link, err := d.Links.LinkByName(Link)
+	if err != nil || d.backend == nil || link.Attrs().Index != d.index {
+		d.Close()
+		link, err = d.open(mtu)
+	}
+	if err == nil && link.Attrs().MTU != mtu {
+		err = d.Links.LinkSetMTU(link, mtu)
+	}
+	if err == nil && link.Attrs().Flags&net.FlagUp == 0 {
+		err = d.Links.LinkSetUp(link)
+	}
+	if err != nil {
+		d.Close()
+		return nil, fmt.Errorf("start WireGuard, which needs UDP port %d, and the kernel module wireguard or tun: %w", Port, err)
+	}
+	return link, nil
+}
+
+func (d *Device) open(mtu int) (netlink.Link, error) {
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.MTU = Link, mtu
+	if err := d.Links.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs}); err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.EOPNOTSUPP) {
+		return nil, err
+	}
+	link, _ := d.Links.LinkByName(Link)
+	_, inKernel := link.(*netlink.Wireguard)
+	err := d.Enter(func() (err error) {
+		if inKernel {
+			d.backend, err = openKernel()
+		} else {
+			d.backend, err = openUserspace(mtu, d.Log)
+		}
+		if err != nil {
+			return err
+		}
+		return d.backend.configure(wgtypes.Config{PrivateKey: &d.PrivateKey, ListenPort: new(Port)})
+	})
+	if err != nil {
+		return nil, err
+	}
+	if link, err = d.Links.LinkByName(Link); err != nil {
+		return nil, err
+	}
+	d.index, d.peers, d.connected = link.Attrs().Index, map[Key]Peer{}, map[Key]bool{}
+	left, err := d.backend.peers()
+	for _, p := range left {
+		const sessionLifetime = 3 * time.Minute
+		d.peers[p.PublicKey], d.connected[p.PublicKey] = Peer{}, time.Since(p.LastHandshakeTime) < sessionLifetime
+	}
+	d.Log.Info("WireGuard encrypts pod traffic", "inKernel", inKernel, "port", Port)
+	return link, err
+}
+
+// SetPeers writes the peers that differ, and removes all others. Their keys must be distinct.
+func (d *Device) SetPeers(peers []Peer) error {
+	var changes []wgtypes.PeerConfig
+	wanted := make(map[Key]Peer, len(peers))
+	for _, p := range peers {
+		wanted[p.PublicKey] = p
+		if old := d.peers[p.PublicKey]; old.Identity != p.Identity || old.Keepalive != p.Keepalive || !slices.Equal(old.Subnets, p.Subnets) {
+			changes = append(changes, p.config(d.connected[p.PublicKey]))
+		}
+	}
+	for key := range d.peers {
+		if _, ok := wanted[key]; !ok {
+			changes = append(changes, wgtypes.PeerConfig{PublicKey: key, Remove: true})
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	if err := d.backend.configure(wgtypes.Config{Peers: changes}); err != nil {
+		return fmt.Errorf("set WireGuard's peers: %w", err)
+	}
+	d.peers, d.connected = wanted, nil
+	return nil
+}
+
+func (p Peer) config(keepEndpoint bool) wgtypes.PeerConfig {
+	c := wgtypes.PeerConfig{PublicKey: p.PublicKey, ReplaceAllowedIPs: true, PersistentKeepaliveInterval: new(time.Duration)}
+	if !keepEndpoint {
+		c.Endpoint = net.UDPAddrFromAddrPort(p.Endpoint)
+	}
+	if p.Keepalive {
+		c.PersistentKeepaliveInterval = new(keepalive)
+	}
+	for _, s := range p.Subnets {
+		c.AllowedIPs = append(c.AllowedIPs, net.IPNet{IP: s.Addr().AsSlice(), Mask: net.CIDRMask(s.Bits(), s.Addr().BitLen())})
+	}
+	return c
+}
+
+// Close leaves the link and its routes in place.
+func (d *Device) Close() {
+	if d.backend != nil {
+		d.backend.close()
+		d.backend = nil
+	}
+}

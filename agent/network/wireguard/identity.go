@@ -1,0 +1,86 @@
+package wireguard
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"github.com/holt-project/holt/internal/datadir"
+)
+
+// Annotation of a Node holds its Identity.
+const Annotation = "holt.dev/wireguard"
+
+// Key is a private or a public key.
+type Key = wgtypes.Key
+
+// Identity is what a node publishes. The zero Identity is that of a node without WireGuard.
+type Identity struct {
+	PublicKey Key
+	Endpoint  netip.AddrPort
+}
+
+// String returns the annotation's value.
+func (i Identity) String() string {
+	if i == (Identity{}) {
+		return ""
+	}
+	return i.PublicKey.String() + " " + i.Endpoint.String()
+}
+
+// ParseIdentity reads the annotation's value.
+func ParseIdentity(value string) (i Identity, err error) {
+	if value == "" {
+		return i, nil
+	}
+	key, endpoint, _ := strings.Cut(value, " ")
+	if i.PublicKey, err = wgtypes.ParseKey(key); err == nil {
+		i.Endpoint, err = ParseEndpoint(endpoint)
+	}
+	return i, err
+}
+
+// ParseEndpoint reads an IP address with an optional port.
+func ParseEndpoint(text string) (netip.AddrPort, error) {
+	endpoint, _ := netip.ParseAddrPort(text)
+	if addr, err := netip.ParseAddr(text); err == nil {
+		endpoint = netip.AddrPortFrom(addr, Port)
+	}
+	if !endpoint.Addr().IsGlobalUnicast() || endpoint.Addr().Zone() != "" || endpoint.Port() == 0 {
+		return netip.AddrPort{}, fmt.Errorf("%.60q is no WireGuard endpoint: give an IP address, or one with a port such as 203.0.113.7:%d", text, Port)
+	}
+	return netip.AddrPortFrom(endpoint.Addr().Unmap(), endpoint.Port()), nil
+}
+
+// LoadKey reads the private key from a file in the format of wg genkey. It creates a missing file.
+func LoadKey(path string) (Key, error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return createKey(path)
+	}
+	if err != nil {
+		return Key{}, err
+	}
+	key, err := wgtypes.ParseKey(strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")))
+	if err != nil {
+		return Key{}, fmt.Errorf("%s holds no WireGuard key: remove the file to get a new key", path)
+	}
+	return key, nil
+}
+
+func createKey(path string) (Key, error) {
+	key, err := wgtypes.GeneratePrivateKey()
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(path), 0o700)
+	}
+	if err == nil {
+		err = datadir.WriteFile(path, []byte(key.String()+"\n"))
+	}
+	return key, err
+}

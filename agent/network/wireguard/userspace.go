@@ -1,0 +1,76 @@
+package wireguard
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"golang.org/x/sys/unix"
+	"golang.zx2c4.com/wireguard/conn"
+	"golang.zx2c4.com/wireguard/device"
+	"golang.zx2c4.com/wireguard/tun"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+)
+
+// userspace is wireguard-go on a persistent TUN link.
+type userspace struct{ device *device.Device }
+
+// sizedTUN knows its MTU before the link has it.
+type sizedTUN struct {
+	tun.Device
+	mtu int
+}
+
+func (t sizedTUN) MTU() (int, error) { return t.mtu, nil }
+
+// openUserspace does not monitor the link. So sockets open only on the caller's thread, in its network namespace.
+func openUserspace(mtu int, log *slog.Logger) (backend, error) {
+	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("open /dev/net/tun: %w", err)
+	}
+	request, _ := unix.NewIfreq(Link) // fails only for a long name
+	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
+	if err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err == nil {
+		err = unix.IoctlSetInt(fd, unix.TUNSETPERSIST, 1)
+	}
+	if err != nil {
+		unix.Close(fd)
+		return nil, fmt.Errorf("attach to %s: %w", Link, err)
+	}
+	link, _, err := tun.CreateUnmonitoredTUNFromFD(fd)
+	if err != nil {
+		return nil, err
+	}
+	// Most errors concern one packet to a peer that is away.
+	failed := func(format string, args ...any) { log.Debug("WireGuard failed", "error", fmt.Sprintf(format, args...)) }
+	logger := &device.Logger{Verbosef: device.DiscardLogf, Errorf: failed}
+	return userspace{device.NewDevice(sizedTUN{link, mtu}, conn.NewDefaultBind(), logger)}, nil
+}
+
+// configure speaks WireGuard's cross-platform configuration protocol.
+func (u userspace) configure(c wgtypes.Config) error {
+	var b strings.Builder
+	if c.PrivateKey != nil {
+		fmt.Fprintf(&b, "private_key=%x\nlisten_port=%d\n", c.PrivateKey[:], *c.ListenPort)
+	}
+	for _, p := range c.Peers {
+		fmt.Fprintf(&b, "public_key=%x\n", p.PublicKey[:])
+		if p.Remove {
+			b.WriteString("remove=true\n")
+			continue
+		}
+		fmt.Fprintf(&b, "endpoint=%s\npersistent_keepalive_interval=%.0f\nreplace_allowed_ips=true\n", p.Endpoint, p.PersistentKeepaliveInterval.Seconds())
+		for _, subnet := range p.AllowedIPs {
+			fmt.Fprintf(&b, "allowed_ip=%s\n", &subnet)
+		}
+	}
+	if err := u.device.IpcSet(b.String()); err != nil {
+		return err
+	}
+	return u.device.Up()
+}
+
+func (userspace) peers() ([]wgtypes.Peer, error) { return nil, nil }
+
+func (u userspace) close() { u.device.Close() }
