@@ -2,10 +2,8 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -18,6 +16,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/fdstore"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server"
 )
@@ -78,7 +77,7 @@ func newLocalAgent(c server.Config, configFile, logLevel string) (*localAgent, e
 // runWithServer runs server and agent until ctx ends or the server fails. The agent ends first, because it needs the API
 // to end its pods when the machine goes down. The server's Ready is called when both are ready.
 func (a *localAgent) runWithServer(ctx context.Context) error {
-	notify, err := net.ListenPacket("unixgram", "@holt-"+rand.Text())
+	notify, err := fdstore.NewRelay()
 	if err != nil {
 		return err
 	}
@@ -90,18 +89,11 @@ func (a *localAgent) runWithServer(ctx context.Context) error {
 	defer stopAgent()
 	wg.Go(func() {
 		defer stopServer()
-		a.supervise(ctx, notify.LocalAddr().String())
+		a.supervise(ctx, notify)
 	})
 	agentReady, markReady := context.WithCancel(ctx)
 	defer markReady()
-	wg.Go(func() {
-		for { // each start of the agent sends one message, and would wait if the socket were full
-			if _, _, err := notify.ReadFrom(make([]byte, 1)); err != nil {
-				return
-			}
-			markReady()
-		}
-	})
+	wg.Go(func() { notify.Run(markReady) })
 	wg.Go(func() {
 		if a.awaitServer(ctx) != nil {
 			return
@@ -127,11 +119,11 @@ func (a *localAgent) awaitServer(ctx context.Context) error {
 }
 
 // supervise starts the agent again whenever it ends, until ctx ends.
-func (a *localAgent) supervise(ctx context.Context, notifySocket string) {
+func (a *localAgent) supervise(ctx context.Context, notify *fdstore.Relay) {
 	runtime.LockOSThread() // the kernel sends Pdeathsig when the thread ends that started the child
 	defer runtime.UnlockOSThread()
 	for {
-		if err := a.runOnce(ctx, notifySocket); ctx.Err() == nil {
+		if err := a.runOnce(ctx, notify); ctx.Err() == nil {
 			a.server.Log.Error("the agent has ended; it is started again", "error", err)
 		}
 		select {
@@ -142,18 +134,20 @@ func (a *localAgent) supervise(ctx context.Context, notifySocket string) {
 	}
 }
 
-func (a *localAgent) runOnce(ctx context.Context, notifySocket string) error {
+func (a *localAgent) runOnce(ctx context.Context, notify *fdstore.Relay) error {
 	self, err := os.Executable()
 	if err = errors.Join(err, a.ensureToken(ctx)); err != nil {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, self, a.args...)
-	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+notifySocket)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(a.token), os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = a.podGrace + agentStopWait
-	return cmd.Run()
+	if err := notify.Start(cmd); err != nil {
+		return err
+	}
+	return cmd.Wait()
 }
 
 // ensureToken makes a join token if the agent has no valid certificate. Otherwise the agent starts without waiting for

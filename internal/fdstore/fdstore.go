@@ -1,0 +1,73 @@
+package fdstore
+
+import (
+	"errors"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// parentVariable replaces LISTEN_PID for the child of a Relay, which cannot know the child's PID in advance.
+	parentVariable = "HOLT_LISTEN_PARENT"
+	firstFD        = 3
+
+	putPrefix    = "FDSTORE=1\nFDNAME="
+	removePrefix = "FDSTOREREMOVE=1\nFDNAME="
+)
+
+// Take returns the stored files by name, at the first call only. Call it before any child process starts, because the
+// child would inherit the files.
+func Take() map[string]*os.File {
+	ours := os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()) || os.Getenv(parentVariable) == strconv.Itoa(os.Getppid())
+	count, names := os.Getenv("LISTEN_FDS"), strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
+	for _, variable := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", parentVariable} {
+		_ = os.Unsetenv(variable) // the name is valid
+	}
+	files := map[string]*os.File{}
+	if !ours || count != strconv.Itoa(len(names)) {
+		return files
+	}
+	for i, name := range names {
+		unix.CloseOnExec(firstFD + i)
+		files[name] = os.NewFile(uintptr(firstFD+i), name)
+	}
+	return files
+}
+
+// Put stores a socket. The socket then stays open until Remove, also if this process closes it.
+func Put(name string, socket syscall.Conn) error {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var sendErr error
+	err = raw.Control(func(fd uintptr) { sendErr = notify(putPrefix+name, unix.UnixRights(int(fd))) })
+	return errors.Join(err, sendErr)
+}
+
+// Remove closes the stored copy of a socket.
+func Remove(name string) error { return notify(removePrefix+name, nil) }
+
+func notify(message string, rights []byte) error {
+	address := os.Getenv("NOTIFY_SOCKET")
+	if address == "" {
+		return nil
+	}
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &unix.Timeval{Sec: 1}); err != nil {
+		return err
+	}
+	for {
+		if err := unix.Sendmsg(fd, []byte(message), rights, &unix.SockaddrUnix{Name: address}, 0); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+}
