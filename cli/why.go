@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"text/tabwriter"
@@ -11,28 +12,42 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/scheduler"
 )
 
 func newWhy() *cobra.Command {
 	var kubeconfig, namespace string
+	var probe bool
 	cmd := &cobra.Command{
-		Use:   "why pod/NAME",
-		Short: "Say why a pod has no node: what speaks against each, which misses the least, and what would help",
-		Long: `Say why a pod has no node: what speaks against each, which misses the least, and what would help.
+		Use:   "why pod/NAME | ingress/NAME",
+		Short: "Say why a pod has no node, or why a site does not answer, and what would help",
+		Long: `Say why a pod has no node, or why a site does not answer, and what would help.
 
-Who may get the pod may ask.`,
+For a pod: what speaks against each node, and which node misses the least.
+For an Ingress: its class, routes, endpoints, ports, certificates and DNS names.
+The command needs the right to get the object.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, ok := strings.CutPrefix(args[0], "pod/")
-			if !ok || name == "" || strings.Contains(name, "/") {
-				return fmt.Errorf("%q is not pod/NAME", args[0])
+			kind, name, _ := strings.Cut(args[0], "/")
+			if kind != "pod" && kind != "ingress" || name == "" || strings.Contains(name, "/") {
+				return fmt.Errorf("%q is not pod/NAME or ingress/NAME", args[0])
 			}
 			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
+			if kind == "ingress" {
+				var e ingress.Explanation
+				if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: api.PathWhyIngress + namespace + "/" + name}, &e); err != nil {
+					return err
+				}
+				if probe {
+					siteProber{net.DefaultResolver.LookupHost, new(net.Dialer).DialContext}.probe(cmd.Context(), &e)
+				}
+				return printSite(cmd.OutOrStdout(), namespace, name, e)
+			}
 			var e scheduler.Explanation
 			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: api.PathWhy + namespace + "/" + name}, &e); err != nil {
 				return err
@@ -41,7 +56,8 @@ Who may get the pod may ask.`,
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)
-	cmd.Flags().StringVarP(&namespace, "namespace", "n", "default", "the pod's namespace")
+	cmd.Flags().StringVarP(&namespace, "namespace", "n", "default", "the object's namespace")
+	cmd.Flags().BoolVar(&probe, "probe", true, "look up the hosts of an Ingress, and connect to its nodes, from this machine")
 	return cmd
 }
 

@@ -4,18 +4,41 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/scheduler"
 )
 
-// explainHandler tells why a pod has no node. Any server can answer, because the answer depends only on the state. The
-// API has authorized the request as a get of the pod.
-type explainHandler struct{ state state }
+// explainHandler answers holt why. Any server can answer, because the answer depends only on the state. The API has
+// authorized the request as a get of the object.
+type explainHandler struct {
+	state    state
+	prefix   string
+	resource schema.GroupResource
+	explain  func(fsm.View, fsm.Value) any
+}
+
+func explainPods(st state) explainHandler {
+	return explainHandler{st, api.PathWhy, corev1.Resource("pods"), func(v fsm.View, pod fsm.Value) any { return scheduler.Explain(v, pod.(*corev1.Pod)) }}
+}
+
+func explainIngresses(st state, noSites bool) explainHandler {
+	return explainHandler{st, api.PathWhyIngress, networkingv1.Resource("ingresses"), func(v fsm.View, in fsm.Value) any {
+		if noSites {
+			return ingress.Explanation{Findings: []ingress.Finding{{Topic: "class",
+				Message: "the servers run with --sites=false: remove the flag, or ask the cluster's own ingress controller"}}}
+		}
+		return ingress.Explain(v, in.(*networkingv1.Ingress), time.Now(), hostClaims()...)
+	}}
+}
 
 func (h explainHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	code, answer := h.answer(r)
@@ -25,20 +48,19 @@ func (h explainHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h explainHandler) answer(r *http.Request) (int, any) {
-	namespace, name, ok := strings.Cut(strings.TrimPrefix(r.URL.Path, api.PathWhy), "/")
-	pods := corev1.Resource("pods")
+	namespace, name, ok := strings.Cut(strings.TrimPrefix(r.URL.Path, h.prefix), "/")
 	if !ok || r.Method != http.MethodGet {
-		return failure(apierrors.NewMethodNotSupported(pods, strings.ToLower(r.Method)))
+		return failure(apierrors.NewMethodNotSupported(h.resource, strings.ToLower(r.Method)))
 	}
 	if err := h.state.Linearize(r.Context()); err != nil {
 		return failure(apierrors.NewServiceUnavailable(err.Error()))
 	}
 	v := h.state.View()
-	o, ok := v.Get(fsm.Key{Resource: "pods", Namespace: namespace, Name: name})
+	o, ok := v.Get(fsm.Key{Resource: h.resource.String(), Namespace: namespace, Name: name})
 	if !ok {
-		return failure(apierrors.NewNotFound(pods, name))
+		return failure(apierrors.NewNotFound(h.resource, name))
 	}
-	return http.StatusOK, scheduler.Explain(v, o.Value.(*corev1.Pod))
+	return http.StatusOK, h.explain(v, o.Value)
 }
 
 func failure(err *apierrors.StatusError) (int, any) { return int(err.Status().Code), err.Status() }

@@ -257,7 +257,8 @@ func (s *server) handler() (http.Handler, error) {
 		join.PathStatus:  membership.Status(func() status { return statusOf(s.raft, s.keyring, s.backups) }),
 		keyring.PathKeys: s.keyring.Handler(),
 	}
-	extra[api.PathWhy] = explainHandler{state{s.store, s.raft}}
+	extra[api.PathWhy] = explainPods(state{s.store, s.raft})
+	extra[api.PathWhyIngress] = explainIngresses(state{s.store, s.raft}, s.cfg.NoSites)
 	extra[pathMetrics] = s.observability.metrics.Handler(s.cfg.Log)
 	maps.Copy(extra, s.backups.handlers())
 	maps.Copy(extra, s.tokens.Documents(s.store.View))

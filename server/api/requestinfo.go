@@ -154,9 +154,12 @@ func (i RequestInfo) gvr() schema.GroupVersionResource {
 // PathWhy and a pod's namespace and name ask why it has no node. Who may get the pod may ask.
 const PathWhy = "/holt/v1/why/"
 
-// asksWhy returns the pod that the request is about if it is one for PathWhy.
-func (i RequestInfo) asksWhy() (namespace, name string, ok bool) {
-	rest, ok := strings.CutPrefix(i.Path, PathWhy)
+// PathWhyIngress is PathWhy for an Ingress whose site does not answer.
+const PathWhyIngress = "/holt/v1/why-ingress/"
+
+// asksWhy returns the object that the request is about, if its path has the prefix.
+func (i RequestInfo) asksWhy(prefix string) (namespace, name string, ok bool) {
+	rest, ok := strings.CutPrefix(i.Path, prefix)
 	parts := strings.Split(rest, "/")
 	if !ok || i.Verb != "get" || len(parts) != 2 || parts[0] == "" || parts[1] == "" {
 		return "", "", false
@@ -166,7 +169,11 @@ func (i RequestInfo) asksWhy() (namespace, name string, ok bool) {
 
 // attributes is the question that the authorizer answers.
 func (i RequestInfo) attributes(u auth.User) auth.Attributes {
-	if namespace, name, ok := i.asksWhy(); ok {
+	if namespace, name, ok := i.asksWhy(PathWhyIngress); ok {
+		return auth.Attributes{User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: true, Group: "networking.k8s.io", Version: "v1",
+			Resource: "ingresses", Namespace: namespace, Name: name}
+	}
+	if namespace, name, ok := i.asksWhy(PathWhy); ok {
 		return auth.Attributes{User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: true, Version: "v1", Resource: "pods",
 			Namespace: namespace, Name: name}
 	}

@@ -46,7 +46,13 @@ func IngressTLS(v fsm.View) []ingress.TLS { return ingress.TLSOf(Ingresses(v)) }
 
 // CAs reads trusted certificates from the view's Secrets.
 func CAs(v fsm.View) ingress.CAs {
-	return func(namespace, name string) string {
-		return ingress.CAsOf(get[*corev1.Secret](v, fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}))
+	return func(namespace, name string) string { return ingress.CAsOf(Secret(v, namespace, name)) }
+}
+
+// Secret returns a Secret that a site may use, or nil.
+func Secret(v fsm.View, namespace, name string) *corev1.Secret {
+	if s := get[*corev1.Secret](v, fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}); s != nil && !withheld(s) {
+		return s
 	}
+	return nil
 }

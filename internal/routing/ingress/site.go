@@ -67,7 +67,7 @@ func (s *site) addRule(rule networkingv1.IngressRule) {
 	paths, seen := s.paths[rule.Host]
 	if s.appRoot != "" && !seen {
 		paths = append(paths, s.redirect(routing.Match{PathType: routing.PathExact, Path: "/"},
-			&routing.Redirect{URL: routing.Template("$scheme://$http_host" + s.appRoot)}))
+			&routing.Redirect{URL: routing.Template(s.appRoot)}))
 	}
 	for _, p := range ptr.Deref(rule.HTTP, networkingv1.HTTPIngressRuleValue{}).Paths {
 		next := s.path(p)

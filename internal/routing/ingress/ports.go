@@ -1,0 +1,31 @@
+package ingress
+
+import (
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/utils/ptr"
+)
+
+// ServicePort finds a TCP port of a Service by its number or name. "" is the first port. A Service of the type
+// ExternalName has every number.
+func ServicePort(s *corev1.Service, port string) (corev1.ServicePort, bool) {
+	for _, p := range s.Spec.Ports {
+		if (p.Protocol == "" || p.Protocol == corev1.ProtocolTCP) && (port == "" || port == p.Name || port == strconv.Itoa(int(p.Port))) {
+			return p, true
+		}
+	}
+	number, err := strconv.ParseUint(port, 10, 16)
+	return corev1.ServicePort{Port: int32(number)}, err == nil && s.Spec.Type == corev1.ServiceTypeExternalName
+}
+
+// TargetPort returns the number that a Service's port has in a slice, or 0.
+func TargetPort(slice *discoveryv1.EndpointSlice, port corev1.ServicePort) uint16 {
+	for _, p := range slice.Ports {
+		if number := ptr.Deref(p.Port, 0); ptr.Deref(p.Name, "") == port.Name && number == int32(uint16(number)) {
+			return uint16(number)
+		}
+	}
+	return 0
+}

@@ -1,0 +1,61 @@
+package ingress
+
+import (
+	"bytes"
+	"crypto/tls"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/sitefeed"
+)
+
+// checkCertificates finds the reasons for which a CA or a client refuses.
+func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
+	const topic = "certificate"
+	conditions := acmestate.IngressConditions(in)
+	for _, entry := range in.Spec.TLS {
+		secret := sitefeed.Secret(v, in.Namespace, entry.SecretName)
+		if fallback := sitefeed.Settings(v).DefaultCertificate; entry.SecretName == "" {
+			secret = sitefeed.Secret(v, fallback.Namespace, fallback.Name)
+		}
+		condition, ordered := conditions[entry.SecretName]
+		pending := ordered && condition.Status != metav1.ConditionTrue
+		if pending {
+			e.Add(topic, "ACME has not issued the Secret %s: %s", entry.SecretName, condition.Message)
+		}
+		switch {
+		case secret != nil:
+			if problem := certificateProblem(secret, entry.Hosts, now); problem != "" {
+				e.Add(topic, "the certificate in the Secret %s %s: replace it", secret.Name, problem)
+			}
+		case entry.SecretName == "":
+			e.Add(topic, "an entry of spec.tls gets a self-signed certificate: give it a secretName")
+		case !pending:
+			e.Add(topic, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/certificates.md)", entry.SecretName)
+		}
+	}
+}
+
+func certificateProblem(secret *corev1.Secret, hosts []string, now time.Time) string {
+	file := func(key string) []byte { return bytes.TrimPrefix(secret.Data[key], []byte("\ufeff")) }
+	pair, err := tls.X509KeyPair(file(corev1.TLSCertKey), file(corev1.TLSPrivateKeyKey))
+	switch {
+	case err != nil:
+		return "cannot be used (" + err.Error() + ")"
+	case now.After(pair.Leaf.NotAfter):
+		return "expired at " + pair.Leaf.NotAfter.Format(time.RFC3339)
+	case now.Before(pair.Leaf.NotBefore):
+		return "is not valid before " + pair.Leaf.NotBefore.Format(time.RFC3339)
+	}
+	if lacking := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return pair.Leaf.VerifyHostname(h) == nil }); len(lacking) > 0 {
+		return "is not for " + strings.Join(lacking, ", ")
+	}
+	return ""
+}
