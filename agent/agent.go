@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"time"
 
@@ -20,9 +21,11 @@ import (
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/fdstore"
 	fencing "github.com/holt-project/holt/internal/fence"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
@@ -41,18 +44,20 @@ const (
 // agent is the wired process.
 type agent struct {
 	Config
-	id      *pki.Holder
-	grant   join.Grant
-	client  *client.Client
-	cluster *cluster
-	node    *corev1.Node
-	nodeIPs dualstack.Addrs
+	id        *pki.Holder
+	grant     join.Grant
+	client    *client.Client
+	cluster   *cluster
+	inherited map[string]*os.File // the previous agent's sockets
+	node      *corev1.Node
+	nodeIPs   dualstack.Addrs
 
 	images       *image.Store
 	network      *network.Network
 	wireGuardKey wireguard.Key
 	proxy        *proxy.Proxy
 	dns          *dns.Server
+	sites        *sites.Sites
 	pods         *pods.Manager
 	fence        *fence.Fence
 	static       *static.Pods
@@ -82,6 +87,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	defer release()
 	a := &agent{Config: cfg, wanted: newSignal(), nodes: newSignal(), own: newSignal(), subnet: newSignal(),
 		folders: newSignal(), mirrors: newSignal(), hostPorts: newSignal(), synced: make(chan struct{})}
+	a.inherited = fdstore.Take()
 	id, grant, err := cfg.identify(ctx)
 	if err != nil {
 		return err
@@ -154,6 +160,7 @@ func (a *agent) run(ctx context.Context) error {
 	if a.health, err = newNodeHealth(a, down); err != nil {
 		return err
 	}
+	a.sites = newSites(a)
 	return a.serve(ctx, &wg, registrar)
 }
 
@@ -231,6 +238,7 @@ func (a *agent) serve(ctx context.Context, wg *sync.WaitGroup, registrar *node.R
 	run("pods", func() error { return a.pods.Run(ctx) })
 	run("shutdown", func() error { return a.health.shutdown.Serve(ctx, a.RunDir) })
 	run("static pods", func() error { return a.runStatic(ctx) })
+	wg.Go(func() { a.sites.Run(ctx) })
 	wg.Go(func() { a.awaitPods(ctx) })
 	wg.Go(func() { a.fence.Run(ctx) })
 	wg.Go(func() { onChange(ctx, a.folders, reclaimInterval, func() { a.cluster.reclaim(ctx) }) })

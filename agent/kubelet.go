@@ -17,8 +17,8 @@ import (
 func kubeletHandler(a *agent) http.Handler {
 	return streams.Handler(streams.Config{
 		LogDir: a.data("logs"), Allow: allow, Pods: a.desired.Pods,
-		Metrics: metrics(a.Name, a.pods, a.proxy), Probes: probeMetrics(a.pods), Stats: a.health.meter.Handler(),
-		Settings: kubeletSettings(a),
+		Metrics: metrics(a.Name, a.pods, a.proxy, a.sites), Probes: probeMetrics(a.pods), Stats: a.health.meter.Handler(),
+		Settings: kubeletSettings(a), Sites: a.sites.AwaitRevision,
 	}, a.pods, a.Log)
 }
 

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/internal/routing/feed"
 )
 
 // nodePath stands for what errors are about.
@@ -39,6 +40,8 @@ type Config struct {
 	Stats http.Handler
 	// Probes serves /metrics/probes; nil serves none.
 	Probes http.Handler
+	// Sites serves feed.AgentPath; it may be nil.
+	Sites http.HandlerFunc
 	// Pods lists the node's pods; nil means that it has no pods.
 	Pods func() []*corev1.Pod
 	// Settings is the KubeletConfiguration that /configz shows.
@@ -66,6 +69,9 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 	private.Handle("GET /dial/{namespace}/{pod}/{port}", &dialHandler{source: source, log: log})
 	if cfg.Metrics != nil {
 		private.Handle("GET /metrics", cfg.Metrics)
+	}
+	if cfg.Sites != nil {
+		private.Handle("GET "+feed.AgentPath, cfg.Sites)
 	}
 	if cfg.Probes != nil {
 		private.Handle("GET /metrics/probes", cfg.Probes)

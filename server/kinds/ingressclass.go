@@ -11,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 // maxControllerName is how long the name of the controller of an ingress class may be.
@@ -21,9 +20,8 @@ func ingressClass() *Kind {
 	return &Kind{
 		GVK:      networkingv1.SchemeGroupVersion.WithKind("IngressClass"),
 		Resource: "ingressclasses", Singular: "ingressclass",
-		New:      func() fsm.Value { return &networkingv1.IngressClass{} },
-		NewList:  func() runtime.Object { return &networkingv1.IngressClassList{} },
-		Warnings: storedOnly(warnings.NoIngress),
+		New:     func() fsm.Value { return &networkingv1.IngressClass{} },
+		NewList: func() runtime.Object { return &networkingv1.IngressClassList{} },
 		Default: func(obj fsm.Value) {
 			if p := obj.(*networkingv1.IngressClass).Spec.Parameters; p != nil {
 				setPointer(&p.Scope, networkingv1.IngressClassParametersReferenceScopeCluster)

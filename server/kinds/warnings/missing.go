@@ -2,7 +2,6 @@ package warnings
 
 // These warnings are for objects that Holt stores without acting on them.
 const (
-	NoIngress         = "Holt has no built-in ingress controller: Ingresses route traffic only after you install one"
 	NoNetworkPolicies = "Holt stores this NetworkPolicy but does not enforce it: all traffic stays allowed"
 	NoCSI             = "Holt stores this object but does not call CSI drivers: use the default StorageClass for volumes"
 	NoDevices         = "Holt stores this object but does not allocate devices to pods"

@@ -52,9 +52,8 @@ func EndpointSlice(l *List, s *discoveryv1.EndpointSlice) {
 	}
 }
 
-// Ingress warns that a controller is needed, and about the class annotation.
+// Ingress warns about the class annotation.
 func Ingress(l *List, i *networkingv1.Ingress) {
-	l.add(NoIngress)
 	l.addIf(i.Spec.IngressClassName == nil && metav1.HasAnnotation(i.ObjectMeta, "kubernetes.io/ingress.class"),
 		`annotation "kubernetes.io/ingress.class" is deprecated, please use 'spec.ingressClassName' instead`)
 }

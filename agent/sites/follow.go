@@ -1,0 +1,45 @@
+package sites
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/routing/feed"
+)
+
+// The pause before the feed is requested again grows from the first to the second.
+const (
+	minPause = 20 * time.Millisecond
+	maxPause = 3 * time.Second
+)
+
+// follow sends the feed's batches until ctx ends.
+func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.Logger) {
+	digest := ""
+	for pause := minPause; ; pause = min(2*pause, maxPause) {
+		body, err := api.Stream(ctx, client.Request{Method: http.MethodGet, Path: feed.Path, Query: url.Values{feed.DigestParameter: {digest}}.Encode()})
+		if err == nil {
+			err = feed.Read(body, func(b feed.Batch) {
+				digest, pause = b.Digest, minPause
+				send(ctx, batches, b)
+			})
+			_ = body.Close() // it was only read
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		level := slog.LevelWarn
+		if err == nil || apierrors.IsForbidden(err) || apierrors.IsNotFound(err) { // an old stream, or an old server
+			level = slog.LevelDebug
+		}
+		log.Log(ctx, level, "the feed of sites ended; it is resumed", "error", err)
+		sleep(ctx, pause/2+rand.N(pause))
+	}
+}

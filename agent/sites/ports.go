@@ -1,0 +1,194 @@
+package sites
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/fdstore"
+	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/routing"
+	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/servicefeed"
+)
+
+// acceptPause follows a failed accept, as when no file descriptor is left.
+const acceptPause = 50 * time.Millisecond
+
+// ports keeps a socket for each port that the table has on the node's addresses.
+type ports struct {
+	cfg   Config
+	serve func(net.Conn)
+
+	wanted      map[uint16]bool
+	intercepted []netip.AddrPort
+	held        map[types.NamespacedName][]loadbalancer.Port // by load balancers
+	open        map[uint16]net.Listener
+	blocked     map[uint16]string
+	accepting   sync.WaitGroup
+}
+
+func newPorts(cfg Config, serve func(net.Conn)) *ports {
+	return &ports{cfg: cfg, serve: serve, open: map[uint16]net.Listener{}, held: map[types.NamespacedName][]loadbalancer.Port{}}
+}
+
+func storedName(port uint16) string { return "sites-" + strconv.Itoa(int(port)) }
+
+func (p *ports) want(t *routing.Table) {
+	p.wanted = map[uint16]bool{}
+	var own []netip.AddrPort
+	for _, l := range t.Listeners {
+		if l.Address.IsValid() {
+			own = append(own, netip.AddrPortFrom(l.Address, l.Port))
+		} else {
+			p.wanted[l.Port] = true
+		}
+	}
+	slices.SortFunc(own, netip.AddrPort.Compare)
+	if own = slices.Compact(own); !slices.Equal(own, p.intercepted) {
+		p.intercepted = own
+		p.cfg.Intercept(own, p.serve)
+	}
+}
+
+// noteServices reports whether the ports of load balancers have changed.
+func (p *ports) noteServices(entries []servicefeed.Entry) (changed bool) {
+	for _, e := range entries {
+		var held []loadbalancer.Port
+		if e.Service != nil {
+			held = loadbalancer.HeldPorts(e.Service)
+		}
+		changed = changed || !slices.Equal(held, p.held[e.Name])
+		if p.held[e.Name] = held; len(held) == 0 {
+			delete(p.held, e.Name)
+		}
+	}
+	return changed
+}
+
+// sync opens and closes sockets. Connections outlive their socket.
+func (p *ports) sync() feed.Report {
+	blocked := map[uint16]string{}
+	for port := range p.wanted {
+		if err := p.ensure(port); err != nil {
+			if blocked[port] = err.Error(); blocked[port] != p.blocked[port] {
+				p.cfg.Log.Warn("a port of sites is blocked; it is tried again", "port", port, "error", err)
+				p.cfg.Warn("SitePortBlocked", fmt.Sprintf("Sites are not served at port %d: %v", port, err))
+			}
+		}
+	}
+	for port, l := range p.open {
+		if !p.wanted[port] || blocked[port] != "" {
+			p.note(errors.Join(l.Close(), fdstore.Remove(storedName(port))))
+			delete(p.open, port)
+		}
+	}
+	for name, file := range p.cfg.Inherited {
+		p.note(errors.Join(file.Close(), fdstore.Remove(name)))
+	}
+	clear(p.cfg.Inherited)
+	p.blocked = blocked
+	return feed.Report{Ports: slices.Sorted(maps.Keys(p.open)), Blocked: blocked, OwnAddresses: len(p.intercepted) > 0}
+}
+
+func (p *ports) ensure(port uint16) error {
+	for service, held := range p.held {
+		if slices.Contains(held, loadbalancer.Port{Protocol: corev1.ProtocolTCP, Number: int32(port)}) {
+			return fmt.Errorf("the Service %s has the port; delete it, or give it an address of its own", service)
+		}
+	}
+	if p.open[port] != nil {
+		return nil
+	}
+	l, err := p.listen(port)
+	if err == nil {
+		p.open[port] = l
+		p.accepting.Go(func() { p.accept(l) })
+	}
+	return err
+}
+
+func (p *ports) listen(port uint16) (net.Listener, error) {
+	name := storedName(port)
+	if file := p.cfg.Inherited[name]; file != nil {
+		l, err := net.FileListener(file)
+		if err == nil {
+			p.note(file.Close())
+			delete(p.cfg.Inherited, name)
+		}
+		return l, err
+	}
+	// A host port has no socket, so binding would succeed and take its traffic.
+	if pod := podWithHostPort(p.cfg.Pods(), port); pod != "" {
+		return nil, fmt.Errorf("the pod %s has the port as a hostPort; remove it, or leave this node out by node-selector", pod)
+	}
+	l, err := p.cfg.Listen(port)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return nil, fmt.Errorf("another program listens on the port; find it with `ss -ltnp sport = %d` and stop it", port)
+	}
+	if socket, ok := l.(syscall.Conn); ok {
+		p.note(fdstore.Put(name, socket))
+	}
+	return l, err
+}
+
+// podWithHostPort returns the first name among the pods that use a TCP port of the node, or "".
+func podWithHostPort(pods []*corev1.Pod, port uint16) (first string) {
+	for _, pod := range pods {
+		if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
+			continue
+		}
+		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+			for _, p := range c.Ports {
+				if name := pod.Namespace + "/" + pod.Name; p.HostPort == int32(port) && p.Protocol == corev1.ProtocolTCP && (first == "" || name < first) {
+					first = name
+				}
+			}
+		}
+	}
+	return first
+}
+
+func (p *ports) accept(l net.Listener) {
+	for failing := false; ; {
+		conn, err := l.Accept()
+		switch {
+		case err == nil:
+			p.serve(conn)
+		case errors.Is(err, net.ErrClosed):
+			return
+		case !failing:
+			p.note(err)
+		default:
+			time.Sleep(acceptPause)
+		}
+		failing = err != nil
+	}
+}
+
+// handOver stops accepting. A stored socket stays open, so new connections wait in its backlog for the next agent.
+func (p *ports) handOver() {
+	for _, l := range p.open {
+		p.note(l.Close())
+	}
+	for _, file := range p.cfg.Inherited {
+		p.note(file.Close())
+	}
+	p.accepting.Wait()
+}
+
+func (p *ports) note(err error) {
+	if err != nil {
+		p.cfg.Log.Warn("an operation on a socket of sites failed", "error", err)
+	}
+}

@@ -1,0 +1,62 @@
+package sites
+
+import "github.com/holt-project/holt/internal/routing"
+
+// references are the keys in a table.
+type references struct {
+	certificates, users map[string]bool
+	endpoints           map[routing.EndpointsKey]bool
+}
+
+func referencesOf(t *routing.Table) references {
+	r := references{map[string]bool{}, map[string]bool{}, map[routing.EndpointsKey]bool{}}
+	for _, l := range t.Listeners {
+		r.addCertificates(l.Certificates...)
+		for _, h := range l.Hosts {
+			r.addCertificates(h.Certificates...)
+			for _, rule := range h.Rules {
+				r.addRule(rule)
+			}
+		}
+	}
+	return r
+}
+
+func (r references) addCertificates(keys ...string) {
+	for _, key := range keys {
+		r.certificates[key] = true
+	}
+}
+
+func (r references) addRule(rule *routing.Rule) {
+	for i := range rule.Backends {
+		r.addBackend(&rule.Backends[i])
+	}
+	r.addMirrors(rule.Filters.Mirrors)
+	if rule.BasicAuth != nil {
+		r.users[rule.BasicAuth.Users] = true
+	}
+	if rule.ExternalAuth != nil && rule.ExternalAuth.Backend != nil {
+		r.addBackend(rule.ExternalAuth.Backend)
+	}
+	if rule.ErrorPages != nil {
+		r.addBackend(&rule.ErrorPages.Backend)
+	}
+}
+
+func (r references) addBackend(b *routing.Backend) {
+	if b.Invalid {
+		return
+	}
+	r.endpoints[b.Endpoints] = true
+	r.addMirrors(b.Filters.Mirrors)
+	if b.TLS != nil {
+		r.addCertificates(b.TLS.ClientCertificate)
+	}
+}
+
+func (r references) addMirrors(mirrors []routing.Mirror) {
+	for i := range mirrors {
+		r.addBackend(&mirrors[i].Backend)
+	}
+}

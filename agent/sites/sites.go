@@ -1,0 +1,228 @@
+package sites
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/httpproxy"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/routing"
+	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/servicefeed"
+)
+
+const (
+	// retryInterval is how often a blocked port or a failed report is tried again.
+	retryInterval = time.Second
+	// drainTimeout is how long a stopping agent waits for requests. The next agent cannot start before that.
+	drainTimeout = 5 * time.Second
+)
+
+// API reaches the servers.
+type API interface {
+	Stream(context.Context, client.Request) (io.ReadCloser, error)
+	Do(ctx context.Context, r client.Request, out any) error
+}
+
+// Config is what the sites need of the agent.
+type Config struct {
+	NodeName string
+	API      API
+	Services *servicefeed.Feed
+	// Node returns this agent's Node, or nil.
+	Node func() *corev1.Node
+	// Pods returns the node's pods.
+	Pods func() []*corev1.Pod
+	// Synced are closed once Node, Pods and Guard know the cluster.
+	Synced []<-chan struct{}
+	Guard  Guard
+	// Inherited are the sockets that the previous agent has stored.
+	Inherited map[string]*os.File
+	// Listen opens a port on all addresses.
+	Listen func(port uint16) (net.Listener, error)
+	// Intercept replaces the addresses, which are on no interface, whose connections go to accept.
+	Intercept func(addrs []netip.AddrPort, accept func(net.Conn))
+	// Dial connects to an address that Guard allows.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Permits reports whether network policies let sites reach a backend.
+	Permits func(backend netip.AddrPort) bool
+	// Warn records an Event about the node.
+	Warn      func(reason, message string)
+	AccessLog io.Writer
+	Log       *slog.Logger
+}
+
+// Sites serves the sites of a node.
+type Sites struct {
+	cfg      Config
+	proxy    atomic.Pointer[httpproxy.Proxy] // nil until the first listener is wanted
+	progress progress
+	reporter *reporter
+
+	objects  feed.Objects
+	sources  []source
+	ports    *ports
+	dataPath *dataPath
+	services chan []servicefeed.Entry
+	resolved chan resolution
+	wg       sync.WaitGroup
+}
+
+// New opens nothing yet.
+func New(cfg Config) *Sites {
+	s := &Sites{cfg: cfg, reporter: newReporter(cfg), services: make(chan []servicefeed.Entry), resolved: make(chan resolution)}
+	s.sources, s.ports = newSources(s), newPorts(cfg, s.serveConn)
+	return s
+}
+
+// Run serves until ctx ends. Then it takes the node out of the statuses, stops accepting, and finishes open requests.
+func (s *Sites) Run(ctx context.Context) {
+	defer s.stop()
+	batches := make(chan feed.Batch, 16)
+	s.wg.Go(func() { follow(ctx, s.cfg.API, batches, s.cfg.Log) })
+	s.wg.Go(func() { s.reporter.run(ctx) })
+	var retry <-chan time.Time
+	for {
+		select {
+		case b := <-batches:
+			changed := s.take(b)
+			for len(batches) > 0 {
+				b = <-batches
+				changed = s.take(b) || changed
+			}
+			if changed && !s.update(ctx) {
+				continue
+			}
+			s.progress.set(b.Revision)
+		case entries := <-s.services:
+			s.dataPath.endpoints.update(entries)
+			if s.ports.noteServices(entries) {
+				s.reporter.set(s.ports.sync())
+			}
+		case r := <-s.resolved:
+			s.dataPath.endpoints.setResolved(r)
+		case <-retry:
+			retry = nil
+			s.reporter.set(s.ports.sync())
+		case <-ctx.Done():
+			return
+		}
+		if retry == nil && len(s.ports.blocked) > 0 {
+			retry = time.After(retryInterval)
+		}
+	}
+}
+
+func (s *Sites) take(b feed.Batch) (changed bool) {
+	s.objects.Apply(b)
+	return b.Replace || len(b.Changes) > 0
+}
+
+// update puts the objects into force, and reports whether it could.
+func (s *Sites) update(ctx context.Context) bool {
+	settings, err := feed.ParseSettings(feed.Get[corev1.ConfigMap](&s.objects, "configmaps", feed.SettingsNamespace, feed.SettingsName))
+	if err != nil {
+		s.cfg.Log.Warn("some settings of sites are ignored", "error", err)
+	}
+	in, table := &input{objects: &s.objects, settings: settings}, &routing.Table{}
+	for _, add := range s.sources {
+		add(in, table)
+	}
+	if s.dataPath == nil && len(table.Listeners) > 0 && !s.start(ctx) {
+		return false
+	}
+	if s.dataPath != nil {
+		s.dataPath.set(in, table)
+		s.proxy.Store(s.dataPath.proxy)
+	}
+	s.ports.want(table)
+	s.reporter.set(s.ports.sync())
+	return true
+}
+
+// start makes the data path. It waits for all Services and pods, so that no request fails for lack of endpoints, and no
+// port is taken from its user.
+func (s *Sites) start(ctx context.Context) bool {
+	proxy, err := httpproxy.New(proxyConfig(s))
+	if err != nil {
+		s.cfg.Log.Error("sites cannot be served", "error", err)
+		return false
+	}
+	s.wg.Go(func() {
+		s.cfg.Services.Follow(ctx, func(entries []servicefeed.Entry) { send(ctx, s.services, entries) })
+	})
+	select {
+	case entries := <-s.services:
+		s.ports.noteServices(entries)
+	case <-ctx.Done():
+	}
+	for _, synced := range s.cfg.Synced {
+		select {
+		case <-synced:
+		case <-ctx.Done():
+		}
+	}
+	resolve := func(name string) context.CancelFunc {
+		ctx, cancel := context.WithCancel(ctx)
+		s.wg.Go(func() { keepResolving(ctx, name, s.cfg.Guard, s.resolved, s.cfg.Log) })
+		return cancel
+	}
+	s.dataPath = &dataPath{proxy: proxy, accessLog: s.cfg.AccessLog, log: s.cfg.Log,
+		endpoints: newEndpoints(s.cfg.Services, s.cfg.Guard, proxy.SetEndpoints, resolve)}
+	return ctx.Err() == nil
+}
+
+func (s *Sites) stop() {
+	s.wg.Wait()
+	s.reporter.leave()
+	s.ports.handOver()
+	if s.dataPath != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+		defer cancel()
+		s.dataPath.proxy.Drain(ctx)
+	}
+}
+
+// serveConn takes a client's connection over and returns at once. The connection's local address selects the listeners.
+func (s *Sites) serveConn(c net.Conn) {
+	local, ok := c.LocalAddr().(*net.TCPAddr)
+	if proxy := s.proxy.Load(); proxy != nil && ok {
+		proxy.ServeConn(c, netip.AddrPortFrom(local.AddrPort().Addr().Unmap(), uint16(local.Port)))
+	} else {
+		_ = c.Close() // the node serves no site
+	}
+}
+
+// Describe describes nothing, because the metrics appear with the first site.
+func (s *Sites) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (s *Sites) Collect(out chan<- prometheus.Metric) {
+	if proxy := s.proxy.Load(); proxy != nil {
+		proxy.Collector().Collect(out)
+	}
+}
+
+func send[T any](ctx context.Context, c chan<- T, value T) {
+	select {
+	case c <- value:
+	case <-ctx.Done():
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
