@@ -18,7 +18,8 @@ import (
 )
 
 // SecretName is the Secret in kube-system whose values are JSON lists of challenges.
-const SecretName = "holt-acme-challenges"
+// It does not begin with "holt-", because nodes never get such Secrets.
+const SecretName = "acme-challenges.holt.dev"
 
 // The types of challenges.
 const (

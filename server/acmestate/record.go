@@ -18,6 +18,8 @@ import (
 const (
 	// ConditionType is the type of a certificate's condition.
 	ConditionType = "holt.dev/CertificateIssued"
+	// ReasonOrdering is the only reason of a false condition that needs no attention.
+	ReasonOrdering = "Ordering"
 	// ConditionsAnnotation holds an Ingress's conditions by the name of the Secret, as JSON.
 	ConditionsAnnotation = "holt.dev/certificates"
 
@@ -38,9 +40,11 @@ type Record struct {
 	Renewal   Renewal          `json:"renewal,omitzero"`
 	// FailedChallenge is the type of the last challenge that failed. Orders prefer the other type.
 	FailedChallenge string `json:"failedChallenge,omitempty"`
-	// Issued is the time of the last certificate. Repeats counts the certificates that came shortly before it.
-	Issued  time.Time `json:"issued,omitzero"`
-	Repeats int       `json:"repeats,omitempty"`
+	// Issued is the time of the last certificate, and IssuedFor a hash of its CA and hosts. Repeats counts the
+	// certificates with that hash that came shortly before it.
+	IssuedFor string    `json:"issuedFor,omitempty"`
+	Issued    time.Time `json:"issued,omitzero"`
+	Repeats   int       `json:"repeats,omitempty"`
 }
 
 // Order is an order in progress.

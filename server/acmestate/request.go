@@ -21,6 +21,8 @@ type Request struct {
 type Claim struct {
 	Namespace, Host string
 	Since           time.Time
+	// SingleLabel says that a wildcard stands for exactly one label, as in an Ingress.
+	SingleLabel bool
 }
 
 // Source lists the requests and claims of one kind of site.
@@ -28,4 +30,6 @@ type Source struct {
 	// Resources are what the result of List depends on.
 	Resources []string
 	List      func(v fsm.View) ([]Request, []Claim)
+	// Arbitrated says that List has settled the conflicts among its own sites. Its claims count only against other sources.
+	Arbitrated bool
 }

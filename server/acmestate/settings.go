@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// SettingsName is the operator's Secret in kube-system. The names of ACME's other Secrets begin with it.
+	// SettingsName is the operator's Secret in kube-system. The names of accounts and records begin with it.
 	SettingsName = "holt-acme"
 	// LetsEncrypt is the default directory.
 	LetsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"

@@ -1,0 +1,143 @@
+package acme
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+
+	acmez "github.com/mholt/acmez/v3/acme"
+
+	"github.com/holt-project/holt/server/acmestate"
+)
+
+const (
+	// attemptTimeout frees the attempt's place for other certificates. The next attempt resumes the order.
+	attemptTimeout = 5 * time.Minute
+	// checkInterval is the time between two requests for the renewal window, unless the CA names another.
+	checkInterval = 6 * time.Hour
+	maxMessage    = 600
+)
+
+// attempt carries out one decision. While it runs, it is the only writer of its record.
+type attempt struct {
+	issuer    *issuer
+	publisher *publisher
+	wanted    *wanted
+	current   certificate
+	record    acmestate.Record
+	// hosts are ordered. Without hosts the attempt asks for the renewal window.
+	hosts []string
+
+	account acmez.Account
+	reply   reply
+}
+
+// run stores the outcome in the record. It returns an error only if that is impossible.
+func (a *attempt) run(ctx context.Context) error {
+	bounded, cancel := context.WithTimeout(withReply(ctx, &a.reply), attemptTimeout)
+	defer cancel()
+	var err error
+	if a.hosts == nil {
+		info, _ := a.issuer.client.GetRenewalInfo(bounded, a.current.leaf) // without an answer the schedule stays
+		a.schedule(a.current.leaf, info, time.Now())
+	} else {
+		err = a.obtain(bounded)
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	if err != nil {
+		a.noteFailure(err, time.Now())
+	}
+	stored := a.issuer.secrets.putRecord(ctx, a.record)
+	if problemOf(err).Type == acmez.ProblemTypeAccountDoesNotExist {
+		return errors.Join(stored, a.issuer.forgetAccount(ctx, a.account.Location))
+	}
+	return stored
+}
+
+// schedule takes the CA's window. The chosen time stays while the window does, and leaves a tenth of the lifetime.
+func (a *attempt) schedule(leaf *x509.Certificate, info acmez.RenewalInfo, now time.Time) {
+	r, window := &a.record.Renewal, info.SuggestedWindow
+	if info.HasWindow() && (!window.Start.Equal(r.Start) || !window.End.Equal(r.End)) {
+		r.Start, r.End, r.At = window.Start, window.End, earliest(info.SelectedTime, lastPart(leaf, 10))
+	}
+	pause := checkInterval
+	if info.RetryAfter != nil {
+		pause = min(max(info.RetryAfter.Sub(now), time.Minute), 24*time.Hour)
+	}
+	r.CheckAt, r.Input = now.Add(pause), inputHash(a.wanted, a.issuer.settings)
+}
+
+// lostOrder says that the order has failed for good, and why.
+type lostOrder struct{ why obstacle }
+
+func (l lostOrder) Error() string { return l.why.message }
+
+// refused reports whether the CA has judged the request, so that repeating it soon is useless.
+func (a *attempt) refused(err error) bool {
+	return err != nil && a.reply.status >= http.StatusBadRequest && a.reply.status < http.StatusInternalServerError &&
+		!a.limited(err) && problemOf(err).Type != acmez.ProblemTypeBadNonce
+}
+
+func (a *attempt) limited(err error) bool {
+	return a.reply.limited() || problemOf(err).Type == acmez.ProblemTypeRateLimited
+}
+
+func (a *attempt) noteFailure(err error, now time.Time) {
+	f, s := &a.record.Failure, a.issuer.settings
+	var why obstacle
+	var lost lostOrder
+	refusal := true
+	switch {
+	case errors.As(err, &lost):
+		why, a.record.Order = lost.why, acmestate.Order{}
+	case errors.As(err, &why):
+		refusal = false
+	case a.limited(err):
+		why, refusal = obstacle{"RateLimited", fmt.Sprintf("The CA limits requests: %s.", describe(err))}, a.reply.retryAfter.IsZero()
+	case a.refused(err) && a.account.Location == "":
+		why = obstacle{"AccountRefused", fmt.Sprintf("The CA refuses the account: %s. Check the Secret kube-system/%s.", describe(err), acmestate.SettingsName)}
+	case a.refused(err):
+		why = obstacle{"Refused", fmt.Sprintf("The CA refuses the order: %s.", describe(err))}
+	default:
+		why, refusal = obstacle{"CAUnavailable", fmt.Sprintf("The CA gives no usable answer: %s. Check that the servers can reach it.", describe(err))}, false
+	}
+	if f.Errors++; refusal {
+		f.Refusals, f.Errors = f.Refusals+1, 0
+	}
+	f.Reason, f.Message, f.At, f.RetryAfter = why.reason, why.message, now, time.Time{}
+	f.Input, f.Subject = inputHash(a.wanted, s), subjectHash(s.Directory, a.hosts)
+	if a.limited(err) || errors.Is(err, context.DeadlineExceeded) {
+		f.RetryAfter = a.reply.retryAfter
+	}
+}
+
+// problemOf returns the CA's problem document in err, or the zero Problem.
+func problemOf(err error) acmez.Problem {
+	p, _ := errors.AsType[acmez.Problem](err)
+	return p
+}
+
+// describe returns the CA's own words if err has them.
+func describe(err error) string {
+	p := problemOf(err)
+	for _, sub := range p.Subproblems {
+		p.Detail += "; " + sub.Identifier.Value + ": " + sub.Detail
+	}
+	return strings.TrimSuffix(shorten(cmp.Or(p.Detail, err.Error())), ".")
+}
+
+// shorten makes text from outside fit into one line of a terminal or an Event.
+func shorten(text string) string {
+	if len(text) > maxMessage {
+		text = text[:maxMessage] + "…"
+	}
+	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, ""), unicode.IsControl), " ")
+}

@@ -1,0 +1,66 @@
+package acme
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/holt-project/holt/server/acmestate"
+)
+
+const (
+	// The pause after an error that cost no order doubles from a second to maxErrorPause.
+	maxErrorPause = 10 * time.Minute
+	// changedPause bounds the pause after a failure once the user has changed something.
+	changedPause = 15 * time.Second
+	// historyTTL is how long a failure or a certificate affects the next order.
+	historyTTL = 12 * time.Hour
+)
+
+// orderPause is the pause after n+1 orders in a row. It allows five orders in an hour, which is Let's Encrypt's limit
+// of failed validations. The first pauses are short, because the other challenge or another node may succeed.
+func orderPause(n int) time.Duration {
+	pauses := [...]time.Duration{2 * time.Second, 15 * time.Second, 5 * time.Minute, 20 * time.Minute, time.Hour, 3 * time.Hour, 6 * time.Hour}
+	return pauses[min(max(n, 0), len(pauses)-1)]
+}
+
+// nextAttempt is the earliest time to order the hosts. It depends on stored times only, so all leaders agree on it.
+func nextAttempt(r acmestate.Record, hosts []string, w *wanted, s acmestate.Settings) time.Time {
+	f := r.Failure
+	pause := orderPause(f.Refusals - 1)
+	if f.Errors > 0 {
+		pause = min(time.Second<<min(f.Errors-1, 10), maxErrorPause)
+	}
+	if f.Input != inputHash(w, s) {
+		pause = min(pause, changedPause)
+	}
+	next := f.At.Add(pause)
+	if f.Subject == subjectHash(s.Directory, hosts) {
+		next = latest(next, f.RetryAfter)
+	}
+	if r.IssuedFor == subjectHash(s.Directory, hosts) { // a program may delete the Secret in a loop
+		next = latest(next, r.Issued.Add(orderPause(r.Repeats)))
+	}
+	return next
+}
+
+// forgetAt is when the record's history no longer delays an order.
+func forgetAt(r acmestate.Record) time.Time {
+	return latest(r.Failure.At.Add(historyTTL), r.Failure.RetryAfter, r.Issued.Add(historyTTL))
+}
+
+func noteIssued(r *acmestate.Record, directory string, now time.Time) {
+	subject := subjectHash(directory, r.Order.Hosts)
+	r.Repeats++
+	if now.Sub(r.Issued) > historyTTL || r.IssuedFor != subject {
+		r.Repeats = 0
+	}
+	r.Issued, r.IssuedFor, r.Order, r.Failure = now, subject, acmestate.Order{}, acmestate.Failure{}
+}
+
+func inputHash(w *wanted, s acmestate.Settings) string {
+	return acmestate.Hash(fmt.Sprint(s, w.hosts, w.challenges), w.retry)
+}
+
+func subjectHash(directory string, hosts []string) string {
+	return acmestate.Hash(directory, fmt.Sprint(hosts))
+}

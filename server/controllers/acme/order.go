@@ -1,0 +1,152 @@
+package acme
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	acmez "github.com/mholt/acmez/v3/acme"
+
+	"github.com/holt-project/holt/server/acmestate"
+)
+
+const maxPollInterval = 8 * time.Second
+
+// obtain takes the stored order, or a new one, from its present status to a stored certificate.
+func (a *attempt) obtain(ctx context.Context) (err error) {
+	if len(a.publisher.serving(a.issuer.secrets.view())) == 0 {
+		return errNoNode
+	}
+	if a.account, err = a.issuer.account(ctx, &a.reply); err != nil {
+		return err
+	}
+	order, err := a.openOrder(ctx)
+	for pause, answered, finalized := pollInterval, false, false; err == nil; {
+		switch {
+		case order.Status == acmez.StatusValid:
+			return a.download(ctx, order)
+		case order.Status == acmez.StatusPending && !answered:
+			answered, err = true, a.answerChallenges(ctx, order)
+		case order.Status == acmez.StatusReady && !finalized:
+			order, err = a.finalize(ctx, order)
+			finalized = true
+		case slices.Contains([]string{acmez.StatusPending, acmez.StatusReady, acmez.StatusProcessing}, order.Status):
+			if err = sleep(ctx, max(pause, time.Until(a.reply.retryAfter))); err == nil {
+				order, err = a.getOrder(ctx)
+			}
+			pause = min(2*pause, maxPollInterval)
+		default:
+			return a.explainInvalid(ctx, order)
+		}
+	}
+	return err
+}
+
+// openOrder resumes the stored order if it still fits, and creates an order otherwise.
+func (a *attempt) openOrder(ctx context.Context) (order acmez.Order, err error) {
+	stored := &a.record.Order
+	if stored.URL != "" && stored.Account == a.account.Location && slices.Equal(stored.Hosts, a.hosts) &&
+		(stored.Expires.IsZero() || time.Now().Before(stored.Expires)) {
+		return a.getOrder(ctx)
+	}
+	*stored = acmestate.Order{Account: a.account.Location, Hosts: a.hosts}
+	if stored.Key, err = newKey(); err != nil {
+		return order, err
+	}
+	a.issuer.creating.Lock()
+	defer a.issuer.creating.Unlock()
+	// This write fails on a deposed leader, and if admission refuses the record. Neither may create an order.
+	if err := a.issuer.secrets.putRecord(ctx, a.record); err != nil {
+		return order, err
+	}
+	if order, err = a.newOrder(ctx); err != nil {
+		return order, err
+	}
+	stored.URL, stored.Expires = order.Location, order.Expires
+	return order, a.issuer.secrets.putRecord(ctx, a.record)
+}
+
+// newOrder names the certificate that it replaces, which exempts a renewal from the CA's limits.
+func (a *attempt) newOrder(ctx context.Context) (acmez.Order, error) {
+	var request acmez.Order
+	for _, host := range a.hosts {
+		request.Identifiers = append(request.Identifiers, acmez.Identifier{Type: "dns", Value: host})
+	}
+	hasWindow := !a.record.Renewal.Start.IsZero()
+	if hasWindow && a.current.directory == a.issuer.settings.Directory && len(covered(a.current.leaf, a.hosts)) > 0 {
+		request.Replaces, _ = acmez.ARIUniqueIdentifier(a.current.leaf) // the field is optional
+	}
+	order, err := a.issuer.client.NewOrder(ctx, a.account, request)
+	if request.Replaces != "" && problemOf(err).Type != "" && !a.limited(err) { // replaced already, or of another account
+		request.Replaces = ""
+		return a.issuer.client.NewOrder(ctx, a.account, request)
+	}
+	return order, err
+}
+
+func (a *attempt) getOrder(ctx context.Context) (acmez.Order, error) {
+	order, err := a.issuer.client.GetOrder(ctx, a.account, acmez.Order{Location: a.record.Order.URL})
+	if a.refused(err) { // the CA has forgotten the order
+		a.record.Order = acmestate.Order{}
+	}
+	return order, err
+}
+
+func (a *attempt) finalize(ctx context.Context, order acmez.Order) (acmez.Order, error) {
+	key, err := parseKey(a.record.Order.Key)
+	if err != nil {
+		return order, lostOrder{obstacle{"NotStored", fmt.Sprintf("The stored order is damaged: %v.", err)}}
+	}
+	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: a.hosts}, key)
+	if err != nil {
+		return order, err
+	}
+	order, err = a.issuer.client.FinalizeOrder(ctx, a.account, order, csr)
+	if order.Status == acmez.StatusInvalid {
+		err = nil // the caller explains an invalid order
+	}
+	return order, err
+}
+
+// download checks the certificate and writes the TLS Secret. After a failed write the order stays, with its certificate.
+func (a *attempt) download(ctx context.Context, order acmez.Order) error {
+	chains, err := a.issuer.client.GetCertificateChain(ctx, a.account, order.Certificate)
+	if err != nil {
+		return err
+	}
+	chain, key, directory := chains[0].ChainPEM, a.record.Order.Key, a.issuer.settings.Directory
+	pair, err := tls.X509KeyPair(chain, []byte(key))
+	if err == nil && (len(covered(pair.Leaf, a.hosts)) < len(a.hosts) || time.Now().After(pair.Leaf.NotAfter)) {
+		err = errors.New("it lacks a host, or has expired by the leader's clock")
+	}
+	if err != nil {
+		return lostOrder{obstacle{"Unusable", fmt.Sprintf("The CA's certificate is unusable: %v.", err)}}
+	}
+	old := a.issuer.secrets.get(a.wanted.secret)
+	if _, writable := readCertificate(old); !writable {
+		return obstacle{"NotStored", "Another client has written the Secret."}
+	}
+	if err := a.issuer.secrets.put(ctx, tlsSecret(a.wanted.secret, old, chain, key, directory)); err != nil {
+		return err
+	}
+	noteIssued(&a.record, directory, time.Now())
+	a.record.Renewal = acmestate.Renewal{Fingerprint: fingerprint(a.wanted.secret, chain), At: lastPart(pair.Leaf, 3)}
+	if info := chains[0].RenewalInfo; info != nil {
+		a.schedule(pair.Leaf, *info, time.Now())
+	}
+	return nil
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -1,0 +1,106 @@
+package acme
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/acmestate"
+)
+
+// decision is the plan for one Secret.
+type decision struct {
+	// record is what the store must hold. A record without a Secret's name is deleted.
+	record  acmestate.Record
+	current certificate
+	// order lists the hosts to order now. check asks for the CA's renewal window now.
+	order []string
+	check bool
+	// again, unless zero, is when the decision ends although no object changed.
+	again time.Time
+}
+
+// due reports whether t has come. Otherwise the decision ends at t.
+func (d *decision) due(t, now time.Time) bool {
+	if t.After(now) && (d.again.IsZero() || t.Before(d.again)) {
+		d.again = t
+	}
+	return !t.After(now)
+}
+
+// plan is pure. w is nil if no site wants the Secret, and secret is nil if it is missing.
+func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Settings, now time.Time) decision {
+	c, writable := readCertificate(secret)
+	if w == nil || !writable {
+		return retire(r, now)
+	}
+	r.Namespace, r.Secret, r.Owners = w.secret.Namespace, w.secret.Name, w.owners
+	if c.leaf != nil && c.key == r.Order.Key { // the last leader stored the certificate, but not the record
+		noteIssued(&r, c.directory, now)
+	}
+	if c.leaf != nil && r.Renewal.Fingerprint != c.fingerprint {
+		r.Renewal = acmestate.Renewal{Fingerprint: c.fingerprint, At: lastPart(c.leaf, 3)}
+	}
+	d := decision{current: c}
+	have := covered(c.leaf, w.hosts)
+	renew := len(have) > 0 && (d.due(r.Renewal.At, now) || c.directory != s.Directory)
+	needed := renew || len(have) < len(w.hosts)
+	hosts := w.hosts
+	if renew && r.Failure.Refusals > 0 { // a new host that fails must not let the other hosts expire
+		hosts = have
+	}
+	next := nextAttempt(r, hosts, w, s)
+	switch {
+	case !needed:
+		r.Order = acmestate.Order{}
+		if d.due(forgetAt(r), now) {
+			r.Failure = acmestate.Failure{}
+		}
+	case d.due(next, now):
+		d.order = hosts
+	}
+	if d.order == nil && len(have) > 0 && !renew {
+		d.check = d.due(r.Renewal.CheckAt, now) || r.Renewal.Input != inputHash(w, s)
+	}
+	switch {
+	case needed && r.Failure.Reason != "":
+		setCondition(&r, metav1.ConditionFalse, r.Failure.Reason, fmt.Sprintf("%s Next attempt: %s.", r.Failure.Message, timestamp(next)), now)
+	case w.excluded.reason != "":
+		setCondition(&r, metav1.ConditionFalse, w.excluded.reason, w.excluded.message, now)
+	case len(have) == len(w.hosts) && !d.due(c.leaf.NotAfter, now):
+		setCondition(&r, metav1.ConditionTrue, "Issued", fmt.Sprintf("The certificate is valid until %s.", timestamp(c.leaf.NotAfter)), now)
+	case d.order == nil:
+		setCondition(&r, metav1.ConditionFalse, acmestate.ReasonOrdering, fmt.Sprintf("A certificate was issued recently. Next order: %s.", timestamp(next)), now)
+	default:
+		setCondition(&r, metav1.ConditionFalse, acmestate.ReasonOrdering, fmt.Sprintf("Holt orders a certificate for %s.", shorten(strings.Join(w.hosts, ", "))), now)
+	}
+	d.record = r
+	return d
+}
+
+// retire keeps only the back-off, so that a site that is deleted and created in a loop does not flood the CA.
+func retire(r acmestate.Record, now time.Time) (d decision) {
+	if !d.due(forgetAt(r), now) {
+		r.Owners, r.Condition, r.Order = nil, metav1.Condition{}, acmestate.Order{}
+		d.record = r
+	}
+	return d
+}
+
+func setCondition(r *acmestate.Record, status metav1.ConditionStatus, reason, message string, now time.Time) {
+	since := r.Condition.LastTransitionTime
+	if r.Condition.Status != status {
+		since = metav1.NewTime(now)
+	}
+	r.Condition = metav1.Condition{Type: acmestate.ConditionType, Status: status, Reason: reason, Message: message, LastTransitionTime: since}
+}
+
+func timestamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+func earliest(times ...time.Time) time.Time { return slices.MinFunc(times, time.Time.Compare) }

@@ -1,0 +1,126 @@
+package acme
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/acmechallenge"
+	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/sitefeed"
+)
+
+const (
+	// confirmTimeout is longer than the cluster needs to notice a dead node.
+	confirmTimeout = time.Minute
+	// nodeTimeout bounds one request to a node. The list of serving nodes is read again after it.
+	nodeTimeout   = 2 * time.Second
+	parallelNodes = 64
+)
+
+var errNoNode = obstacle{"NoServingNode", "No node serves sites, so no node can answer the CA. Run holt status."}
+
+// ChallengeFeed sends the challenges to the nodes that serve sites.
+func ChallengeFeed() sitefeed.Source {
+	return sitefeed.Source{Select: func(_ fsm.View, add func(fsm.Key)) { add(acmestate.SystemKey(acmechallenge.SecretName)) }}
+}
+
+// publisher keeps the Secret from which nodes answer challenges. An entry has the name of its order's record.
+type publisher struct {
+	secrets secrets
+	serving func(fsm.View) []*corev1.Node
+	confirm func(ctx context.Context, node *corev1.Node, revision uint64) error
+	mu      sync.Mutex // serializes the writes
+}
+
+// publish returns when all serving nodes answer the challenges.
+func (p *publisher) publish(ctx context.Context, name string, challenges []acmechallenge.Challenge) error {
+	entry, err := json.Marshal(challenges)
+	if err != nil {
+		return err
+	}
+	err = p.edit(ctx, func(entries map[string][]byte) {
+		maps.DeleteFunc(entries, func(_ string, other []byte) bool { return collides(other, challenges) })
+		entries[name] = entry
+	})
+	if err != nil {
+		return err
+	}
+	stored := p.secrets.get(acmestate.SystemKey(acmechallenge.SecretName))
+	if stored == nil {
+		return obstacle{"NotStored", "Another client has deleted the challenges."}
+	}
+	return p.awaitNodes(ctx, stored.Revision)
+}
+
+// collides reports whether an entry has a TLS-ALPN challenge for one of the hosts. A host can present only one.
+func collides(entry []byte, challenges []acmechallenge.Challenge) bool {
+	var others []acmechallenge.Challenge
+	return json.Unmarshal(entry, &others) != nil || slices.ContainsFunc(others, func(other acmechallenge.Challenge) bool {
+		return other.Type == acmechallenge.ALPN && slices.ContainsFunc(challenges, func(c acmechallenge.Challenge) bool { return c.Host == other.Host })
+	})
+}
+
+// prune withdraws the challenges of the orders that have ended.
+func (p *publisher) prune(ctx context.Context) error {
+	return p.edit(ctx, func(entries map[string][]byte) {
+		maps.DeleteFunc(entries, func(name string, _ []byte) bool {
+			return acmestate.Decode(p.secrets.get(acmestate.SystemKey(name))).Order.URL == ""
+		})
+	})
+}
+
+func (p *publisher) edit(ctx context.Context, change func(entries map[string][]byte)) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	key := acmestate.SystemKey(acmechallenge.SecretName)
+	s := editable(key, p.secrets.get(key), corev1.SecretTypeOpaque)
+	before := maps.Clone(s.Data)
+	if change(s.Data); maps.EqualFunc(before, s.Data, slices.Equal) {
+		return nil
+	}
+	return p.secrets.put(ctx, s)
+}
+
+// awaitNodes waits for the nodes that serve now. A node that dies meanwhile drops out, and a new node is added.
+func (p *publisher) awaitNodes(ctx context.Context, revision uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	var confirmed sync.Map
+	for {
+		nodes := p.serving(p.secrets.view())
+		if len(nodes) == 0 {
+			return errNoNode
+		}
+		var group errgroup.Group
+		group.SetLimit(parallelNodes)
+		asked := false
+		for _, node := range nodes {
+			if _, done := confirmed.Load(node.Name); done {
+				continue
+			}
+			asked = true
+			group.Go(func() error {
+				ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+				defer cancel()
+				if err := p.confirm(ctx, node, revision); err != nil {
+					return obstacle{"NodeUnreachable", fmt.Sprintf("The node %s does not confirm the challenge: %s. "+
+						"Check that the servers reach its agent's port.", node.Name, describe(err))}
+				}
+				confirmed.Store(node.Name, true)
+				return nil
+			})
+		}
+		if err := group.Wait(); !asked || err != nil && sleep(ctx, pollInterval) != nil {
+			return err
+		}
+	}
+}

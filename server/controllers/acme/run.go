@@ -1,0 +1,230 @@
+package acme
+
+import (
+	"context"
+	"log/slog"
+	"reflect"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/controllers"
+)
+
+const (
+	// passPause lets one pass handle a burst of changes.
+	passPause = 50 * time.Millisecond
+	// writePause follows a failed write of a record, which cannot hold that back-off itself.
+	writePause = 5 * time.Second
+	// maxSleep bounds the delay of a renewal after a step of the clock or a suspend.
+	maxSleep = 10 * time.Minute
+)
+
+// Config connects the loop to its server.
+type Config struct {
+	Store   *fsm.Store
+	Writer  controllers.Writer
+	Sources []acmestate.Source
+	// Serving lists the healthy nodes that serve sites.
+	Serving func(fsm.View) []*corev1.Node
+	// Confirm returns once the node serves the state of the revision.
+	Confirm   func(ctx context.Context, node *corev1.Node, revision uint64) error
+	UserAgent string
+	Log       *slog.Logger
+}
+
+// loop is the state of one term. One goroutine uses it.
+type loop struct {
+	cfg       Config
+	secrets   secrets
+	publisher *publisher
+	attempts  *pool
+
+	settingsObject *fsm.Object
+	settings       acmestate.Settings
+	issuer         *issuer // nil while ACME is off
+
+	resources []string // of the sources
+	stamps    []fsm.Stamp
+	entries   map[fsm.Key]*entry // by the key of the record
+}
+
+// Run obtains and renews certificates until ctx ends. It returns after all attempts have ended.
+func Run(ctx context.Context, cfg Config) {
+	cfg.Log = cfg.Log.With("controller", component)
+	store := secrets{cfg.Store.View, cfg.Writer}
+	l := &loop{cfg: cfg, secrets: store, publisher: &publisher{secrets: store, serving: cfg.Serving, confirm: cfg.Confirm},
+		attempts: newPool(), resources: []string{certManagerCertificates}, entries: map[fsm.Key]*entry{}}
+	for _, source := range cfg.Sources {
+		l.resources = append(l.resources, source.Resources...)
+	}
+	defer l.closeIssuer()
+	for {
+		woken := l.attempts.nextEnd(ctx)
+		seen, again := l.pass(ctx)
+		watched := []string{"secrets"}
+		if l.issuer != nil {
+			watched = append(watched, l.resources...)
+		}
+		until, cancel := context.WithDeadline(woken, again)
+		_ = cfg.Store.WaitChange(until, seen, watched...) // the next pass handles every cause
+		cancel()
+		if sleep(ctx, passPause) != nil {
+			return
+		}
+	}
+}
+
+// pass plans what has changed, and starts attempts. It returns the revision that it saw, and the time of the next pass.
+func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
+	l.loadSettings()
+	now := time.Now()
+	for key, err := range l.attempts.collect(now) {
+		l.entries[key].decision = nil
+		l.pauseAfter(ctx, key, err)
+	}
+	v := l.cfg.Store.View()
+	l.loadWanted(v)
+	again = now.Add(maxSleep)
+	var writes []controllers.Planned
+	var ready []fsm.Key
+	for key, e := range l.entries {
+		switch {
+		case l.attempts.running[key] != nil:
+			continue
+		case e.pausedUntil.After(now):
+			again = earliest(again, e.pausedUntil)
+			continue
+		}
+		changes, err := e.decide(v, key, l.settings, now)
+		switch d := e.decision; {
+		case d == nil: // the pass after the write decides again
+			l.pauseAfter(ctx, key, err)
+			writes, again = append(writes, controllers.Planned{Key: key, Plan: changes}), now
+		case e.wanted == nil && e.record == nil:
+			delete(l.entries, key)
+		case d.order != nil || d.check:
+			ready = append(ready, key)
+		case !d.again.IsZero():
+			again = earliest(again, d.again)
+		}
+	}
+	controllers.CarryOut(ctx, l.cfg.Writer, component, l.cfg.Store.View, writes, func(key fsm.Key, err error) { l.pauseAfter(ctx, key, err) })
+	if err := l.publisher.prune(ctx); err != nil && ctx.Err() == nil {
+		l.cfg.Log.Warn("ended challenges cannot be withdrawn; it is tried again", "error", err)
+		again = earliest(again, now.Add(writePause))
+	}
+	if l.attempts.pausedUntil.After(now) {
+		return v.Revision(), earliest(again, l.attempts.pausedUntil)
+	}
+	l.start(ctx, ready)
+	return v.Revision(), again
+}
+
+func (l *loop) pauseAfter(ctx context.Context, key fsm.Key, err error) {
+	if err != nil && ctx.Err() == nil {
+		l.cfg.Log.Warn("a change failed; it is tried again", "key", key.String(), "in", writePause, "error", err)
+		l.entries[key].pausedUntil = time.Now().Add(writePause)
+	}
+}
+
+func (l *loop) start(ctx context.Context, ready []fsm.Key) {
+	slices.SortFunc(ready, func(a, b fsm.Key) int { return rank(l.entries[a].decision) - rank(l.entries[b].decision) })
+	for _, key := range ready {
+		if e := l.entries[key]; l.attempts.admits(e.decision.order) {
+			l.attempts.start(ctx, key, &attempt{issuer: l.issuer, publisher: l.publisher, wanted: e.wanted,
+				current: e.decision.current, record: e.decision.record, hosts: e.decision.order})
+		}
+	}
+}
+
+// rank puts open orders first, then renewals, then new certificates, and last the certificates that have failed.
+func rank(d *decision) int {
+	switch f := d.record.Failure; {
+	case d.record.Order.URL != "" && f.Reason == "":
+		return 0
+	case d.current.leaf != nil && d.order != nil:
+		return 1 + f.Refusals + f.Errors
+	default:
+		return 2 + f.Refusals + f.Errors
+	}
+}
+
+func (l *loop) loadSettings() {
+	v := l.cfg.Store.View()
+	o, _ := v.Get(acmestate.SystemKey(acmestate.SettingsName))
+	if o == l.settingsObject {
+		return
+	}
+	l.settingsObject = o
+	settings, on, err := acmestate.LoadSettings(v)
+	if err != nil {
+		l.cfg.Log.Warn("ACME is off until its settings are corrected", "key", o.Key.String(), "error", err)
+	}
+	if settings == l.settings {
+		return
+	}
+	l.closeIssuer()
+	l.settings, l.stamps = settings, nil
+	for _, e := range l.entries {
+		e.wanted, e.decision = nil, nil
+	}
+	if on {
+		l.issuer = newIssuer(settings, l.secrets, l.cfg.UserAgent)
+	}
+}
+
+func (l *loop) closeIssuer() {
+	l.attempts.stop()
+	if l.issuer != nil {
+		l.issuer.conns.CloseIdleConnections()
+		l.issuer = nil
+	}
+}
+
+// loadWanted makes an entry for each record and each wanted Secret. It cancels the attempts whose hosts have changed.
+func (l *loop) loadWanted(v fsm.View) {
+	ensure := func(key fsm.Key) {
+		if l.entries[key] == nil {
+			l.entries[key] = &entry{}
+		}
+	}
+	for o := range acmestate.Records(v) {
+		ensure(o.Key)
+	}
+	if l.issuer == nil {
+		return
+	}
+	var stamps []fsm.Stamp
+	for _, resource := range l.resources {
+		stamps = append(stamps, stampOf(v, resource))
+	}
+	if slices.Equal(stamps, l.stamps) {
+		return
+	}
+	l.stamps = stamps
+	all := listWanted(v, l.cfg.Sources, l.settings)
+	for key := range all {
+		ensure(key)
+	}
+	for key, e := range l.entries {
+		w := all[key]
+		if run := l.attempts.running[key]; run != nil && (w == nil || !slices.Equal(w.hosts, run.attempt.wanted.hosts)) {
+			run.cancel()
+		}
+		if !reflect.DeepEqual(w, e.wanted) {
+			e.wanted, e.decision = w, nil
+		}
+	}
+}
+
+// stampOf returns the zero Stamp for an empty resource, whose own stamp changes with other resources.
+func stampOf(v fsm.View, resource string) fsm.Stamp {
+	for range v.List(resource, "") {
+		return v.Stamp(resource)
+	}
+	return fsm.Stamp{}
+}

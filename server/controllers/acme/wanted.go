@@ -1,0 +1,129 @@
+package acme
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/acmechallenge"
+	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+const (
+	// optOutAnnotation, with the value "false", keeps ACME off a site's Secrets.
+	optOutAnnotation = "holt.dev/acme"
+	// A new value of retryAnnotation ends the back-off of a site's certificates.
+	retryAnnotation = "holt.dev/acme-retry"
+
+	certManagerCertificates = kinds.CustomObjects + "certificates.cert-manager.io"
+	// maxHosts is Let's Encrypt's limit for one certificate.
+	maxHosts = 100
+)
+
+// wanted sums up the requests for one Secret.
+type wanted struct {
+	secret fsm.Key
+	owners []fsm.Key
+	hosts  []string // sorted
+	// challenges are the types that work for all hosts.
+	challenges []string
+	// excluded says why the first host that is not in hosts gets no certificate.
+	excluded obstacle
+	retry    string
+}
+
+// obstacle is the reason and the message of a false condition.
+type obstacle struct{ reason, message string }
+
+func (o obstacle) Error() string { return o.message }
+
+// listWanted returns the Secrets that sites name and no other issuer claims, by the keys of their records.
+func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) map[fsm.Key]*wanted {
+	requests, claims := make([][]acmestate.Request, len(sources)), make([]claimIndex, len(sources))
+	for i, source := range sources {
+		var list []acmestate.Claim
+		requests[i], list = source.List(v)
+		claims[i] = indexClaims(list)
+	}
+	all, foreign := map[fsm.Key]*wanted{}, certManagerSecrets(v)
+	for i, source := range sources {
+		arbitrated := -1
+		if source.Arbitrated {
+			arbitrated = i
+		}
+		for _, r := range requests[i] {
+			key := acmestate.RecordKey(r.Owner.Namespace, r.Secret)
+			if hasOtherIssuer(r.Owner.Value.GetAnnotations()) {
+				foreign = append(foreign, key)
+			}
+			if all[key] == nil {
+				all[key] = &wanted{secret: fsm.Key{Resource: "secrets", Namespace: r.Owner.Namespace, Name: r.Secret},
+					challenges: []string{acmechallenge.HTTP, acmechallenge.ALPN}}
+			}
+			all[key].add(r, s, func(host string) bool { return claimedByOther(claims, arbitrated, r.Owner.Namespace, host) })
+		}
+	}
+	for _, key := range foreign {
+		delete(all, key)
+	}
+	return all
+}
+
+func (w *wanted) add(r acmestate.Request, s acmestate.Settings, taken func(host string) bool) {
+	if !slices.Contains(w.owners, r.Owner.Key) {
+		w.owners = append(w.owners, r.Owner.Key)
+		w.retry += r.Owner.Value.GetAnnotations()[retryAnnotation]
+	}
+	exclude := func(reason, format string, args ...any) {
+		w.excluded = cmp.Or(w.excluded, obstacle{reason, fmt.Sprintf(format, args...)})
+	}
+	reserved := w.secret == acmestate.SystemKey(r.Secret) && (strings.HasPrefix(r.Secret, "holt-") || r.Secret == acmechallenge.SecretName)
+	if reserved || len(validation.IsDNS1123Subdomain(r.Secret)) > 0 {
+		exclude("InvalidSecretName", "The Secret's name is invalid or reserved. Choose another name.")
+		return
+	}
+	if len(r.Hosts) == 0 {
+		exclude("NoHost", "A certificate needs a host name. Name the host, or create the Secret yourself.")
+	}
+	ports := map[string]uint16{acmechallenge.HTTP: 80, acmechallenge.ALPN: 443}
+	challenges := slices.DeleteFunc(slices.Clone(w.challenges), func(c string) bool {
+		return !slices.Contains(r.Ports, ports[c]) || s.Challenge != "" && s.Challenge != c
+	})
+	for _, host := range r.Hosts {
+		switch at, listed := slices.BinarySearch(w.hosts, host); {
+		case listed:
+		case strings.HasPrefix(host, "*"):
+			exclude("Wildcard", "%s needs the DNS-01 challenge, which Holt does not have. List the hosts by name, or use cert-manager.", host)
+		case taken(host):
+			exclude("HostClaimed", "%s belongs to an older site in another namespace. Choose another host, or remove that site.", host)
+		case len(challenges) == 0:
+			exclude("NoChallengePort", "The CA cannot validate %s. Add a listener: HTTP on port 80 for http-01, or HTTPS on port 443 for tls-alpn-01.", host)
+		case len(w.hosts) == maxHosts:
+			exclude("TooManyHosts", "A certificate holds at most %d hosts. Give %s another Secret.", maxHosts, host)
+		default:
+			w.hosts, w.challenges = slices.Insert(w.hosts, at, host), challenges
+		}
+	}
+}
+
+func hasOtherIssuer(annotations map[string]string) bool {
+	return annotations["cert-manager.io/issuer"] != "" || annotations["cert-manager.io/cluster-issuer"] != "" ||
+		annotations["kubernetes.io/tls-acme"] != "" || annotations[optOutAnnotation] == "false"
+}
+
+// certManagerSecrets returns the record keys of the Secrets that cert-manager's Certificates name.
+func certManagerSecrets(v fsm.View) (keys []fsm.Key) {
+	for o := range v.List(certManagerCertificates, "") {
+		if custom, ok := o.Value.(*kinds.CustomObject); ok {
+			name, _, _ := unstructured.NestedString(custom.Content(), "spec", "secretName") // no site names the Secret ""
+			keys = append(keys, acmestate.RecordKey(o.Namespace, name))
+		}
+	}
+	return keys
+}
