@@ -46,6 +46,7 @@ func newAdmission(s *server, authz *auth.Authorizer) (admission.Chain, error) {
 			standards.Step,
 			admission.OneDefaultPriority(),
 			admission.ClaimResize(),
+			admission.ACMESettings(),
 			admission.ServiceCIDRs(s.cfg.clusterCIDRs(), s.cfg.Bind),
 			admission.LoadBalancerRanges(s.cfg.clusterCIDRs()),
 			admission.Sites(),

@@ -77,6 +77,7 @@ func (s *server) lead(ctx context.Context) {
 	run(s.admission, serviceControllers(s.cfg)...)
 	wg.Go(func() { s.aggregation.purger.Run(ctx) })
 	wg.Go(func() { runMigrations(ctx, s) })
+	wg.Go(func() { runACME(ctx, s) })
 	wg.Go(func() { s.keepEndpoints(ctx) })
 	wg.Go(func() { s.usage.Follow(ctx, s.store.View, autoscalers) })
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/acme"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/sitefeed"
 )
@@ -16,15 +17,17 @@ func siteSources(s *server) []sitefeed.Source {
 	}
 	return []sitefeed.Source{
 		sitefeed.IngressSource(),
+		acme.ChallengeFeed(),
 	}
 }
 
 // siteControllers are the leader's loops for sites.
 func siteControllers(s *server) []controllers.Controller {
 	if s.cfg.NoSites {
-		return []controllers.Controller{ingress.NewRemoval()}
+		return []controllers.Controller{ingress.NewRemoval(), acme.NewIngressConditions()}
 	}
 	return []controllers.Controller{
+		acme.NewIngressConditions(),
 		ingress.New(hostClaims()...),
 	}
 }
