@@ -55,6 +55,8 @@ func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"nonsense", "unknown command"},
 		{"token nonsense", "unknown command"},
+		{"status x", "unknown command"},
+		{"status -o yaml", "use -o json"},
 		{"version x", "unknown command"},
 		{"server --nonsense", "unknown flag"},
 		{"server x", "unknown command"},

@@ -39,6 +39,7 @@ import (
 	"github.com/holt-project/holt/server/managedfields"
 	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/metrics"
+	"github.com/holt-project/holt/server/overview"
 	"github.com/holt-project/holt/server/serviceclient"
 	"github.com/holt-project/holt/server/sitefeed"
 	"github.com/holt-project/holt/server/storage"
@@ -254,12 +255,13 @@ func (s *server) handler() (http.Handler, error) {
 		join.PathJoin:    http.HandlerFunc(joins.Join),
 		join.PathRenew:   http.HandlerFunc(joins.Renew),
 		join.PathMembers: membersHandler(s.raft, removedServers{s.store, s.raft, s.createOp}, transport(s.client), s.cfg.Log),
-		join.PathStatus:  membership.Status(func() status { return statusOf(s.raft, s.keyring, s.backups) }),
+		join.PathStatus:  membership.Status(func() status { return statusOf(s.cfg, s.raft, s.keyring, s.backups) }),
 		keyring.PathKeys: s.keyring.Handler(),
 	}
 	extra[api.PathWhy] = explainPods(state{s.store, s.raft})
 	extra[api.PathWhyIngress] = explainIngresses(state{s.store, s.raft}, s.cfg.NoSites)
 	extra[pathMetrics] = s.observability.metrics.Handler(s.cfg.Log)
+	extra[overview.Path] = overviewHandler(s)
 	maps.Copy(extra, s.backups.handlers())
 	maps.Copy(extra, s.tokens.Documents(s.store.View))
 	bearers := tokens.NewAuthenticator(s.tokens, state{s.store, s.raft})

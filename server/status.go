@@ -21,12 +21,16 @@ type status struct {
 	Keys *keyring.Use `json:"keys"`
 	// Backups is nil if the server has no schedule.
 	Backups *backup.Status `json:"snapshots,omitempty"`
+	// Release c7fcd8f does not report the interval of its backups, nor its version.
+	BackupSeconds int64  `json:"snapshotIntervalSeconds,omitempty"`
+	Version       string `json:"version,omitempty"`
 }
 
-func statusOf(raft *consensus.Server, keys *keyring.Manager, b backups) status {
+func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b backups) status {
 	st := raft.Status()
 	out := status{Name: st.Name, Role: st.Role, Voter: st.Voter, Leader: st.Leader, Term: st.Term, CommitIndex: st.CommitIndex,
-		AppliedIndex: st.AppliedIndex, Revision: st.Revision, Digest: st.Digest, Backups: b.status()}
+		AppliedIndex: st.AppliedIndex, Revision: st.Revision, Digest: st.Digest, Backups: b.status(),
+		BackupSeconds: int64(cfg.SnapshotInterval.Seconds()), Version: cfg.Version}
 	if use, err := keys.Use(); err == nil {
 		out.Keys = &use
 	}

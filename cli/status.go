@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/server/overview"
+)
+
+func newStatus() *cobra.Command {
+	var file, output string
+	var d overview.Display
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the cluster on one screen, with its problems first",
+		Long: `Show the cluster on one screen, with its problems first.
+
+Each problem has its reason and a command that helps. Any server of the kubeconfig can answer, also without a leader.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if output != "" && output != "json" {
+				return fmt.Errorf("-o %s is not known; use -o json, or leave it out for text", output)
+			}
+			d.Out, d.Err, d.JSON, d.Terminal = cmd.OutOrStdout(), cmd.ErrOrStderr(), output == "json", isTerminal(cmd.OutOrStdout())
+			return withClient(cmd.Context(), file, func(ctx context.Context, c *client.Client) error {
+				if content, err := os.ReadFile(file); err == nil {
+					c.SetServers(append(c.Servers(), kubeconfig.OtherServers(content)...))
+				}
+				return d.Run(ctx, func(ctx context.Context) (*overview.Report, error) { return overview.Fetch(ctx, c) })
+			})
+		},
+	}
+	kubeconfigFlag(cmd, &file)
+	cmd.Flags().StringVarP(&output, "output", "o", "", "json, or text if left out")
+	cmd.Flags().BoolVarP(&d.Watch, "watch", "w", false, "repeat every 2 seconds")
+	cmd.Flags().BoolVar(&d.All, "all", false, "list more problems than fit on a screen, with their whole reasons")
+	return cmd
+}
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	return err == nil
+}

@@ -1,0 +1,81 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/overview"
+)
+
+// overviewTimeout bounds each wait for other servers.
+const overviewTimeout = 2 * time.Second
+
+// overviewHandler serves the report of holt status. The API admits only administrators to it.
+func overviewHandler(s *server) http.Handler {
+	sites, peers, mux := siteSources(s), transport(s.client.Clone()), http.NewServeMux()
+	mux.HandleFunc("GET "+overview.Path, func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), overviewTimeout)
+		defer cancel()
+		var wg sync.WaitGroup
+		wg.Go(func() { _ = s.raft.Linearize(ctx) }) // without a leader the report shows this server's state
+		servers := describeServers(r.Context(), s.raft.Group().Observe(r.Context()), peers)
+		wg.Wait()
+		leader, _, _ := s.raft.Leader()
+		admin.WriteJSON(w, http.StatusOK, overview.Build(overview.Input{Server: s.cfg.Name, Leader: leader, Servers: servers,
+			View: s.store.View(), Sites: sites, Now: time.Now()}))
+	})
+	return mux
+}
+
+func describeServers(ctx context.Context, members []consensus.Observed, peers http.RoundTripper) []overview.Server {
+	var last uint64
+	for _, m := range members {
+		if m.Health != nil {
+			last = max(last, m.Health.Last)
+		}
+	}
+	servers := make([]overview.Server, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		out := &servers[i]
+		if *out = (overview.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil}); !out.Alive {
+			continue
+		}
+		out.Lag = last - min(last, m.Health.Applied)
+		wg.Go(func() {
+			st, ok := fetchStatus(ctx, peers, m.Address)
+			if ok {
+				out.Version, out.BackupSeconds = cmp.Or(st.Version, "older"), st.BackupSeconds
+			}
+			if ok && st.Backups != nil {
+				out.LastBackup, out.BackupError = st.Backups.Newest, st.Backups.Error
+			}
+		})
+	}
+	wg.Wait()
+	return servers
+}
+
+func fetchStatus(ctx context.Context, peers http.RoundTripper, address string) (st status, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+address+join.PathStatus, nil)
+	if err != nil {
+		return st, false
+	}
+	resp, err := peers.RoundTrip(req)
+	if err != nil {
+		return st, false
+	}
+	defer resp.Body.Close()
+	ok = resp.StatusCode == http.StatusOK && json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&st) == nil
+	return st, ok
+}

@@ -1,0 +1,103 @@
+package overview
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/sitefeed"
+)
+
+// A certificate ends soon in its last three weeks. A short-lived certificate does in its last quarter.
+const soon = 21 * 24 * time.Hour
+
+// certificateSecrets returns the TLS Secrets of sites, sorted. Some may be missing.
+func certificateSecrets(in Input) []fsm.Key {
+	keys := map[fsm.Key]bool{}
+	add := func(namespace, name string) {
+		keys[fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}] = true
+	}
+	for _, source := range in.Sites {
+		source.Select(in.View, func(k fsm.Key) {
+			if s := get[*corev1.Secret](in.View, k.Resource, k.Namespace, k.Name); s != nil && s.Type == corev1.SecretTypeTLS {
+				add(k.Namespace, k.Name)
+			}
+		})
+	}
+	for _, entry := range sitefeed.IngressTLS(in.View) {
+		add(entry.Ingress.Namespace, entry.Secret)
+	}
+	if c := sitefeed.Settings(in.View).DefaultCertificate; c.Name != "" {
+		add(c.Namespace, c.Name)
+	}
+	for o := range acmestate.Records(in.View) {
+		if record := acmestate.Decode(o); len(record.Owners) > 0 {
+			add(record.Namespace, record.Secret)
+		}
+	}
+	return slices.SortedFunc(maps.Keys(keys), func(a, b fsm.Key) int {
+		return slices.Compare([]string{a.Namespace, a.Name}, []string{b.Namespace, b.Name})
+	})
+}
+
+func checkCertificates(r *Report, in Input) {
+	if _, _, err := acmestate.LoadSettings(in.View); err != nil {
+		object := "secret/" + acmestate.SettingsName
+		r.add(Error, metav1.NamespaceSystem, object, "ACME is off: "+err.Error(), "kubectl edit "+object)
+	}
+	for _, key := range certificateSecrets(in) {
+		leaf, c := certificateCause(get[*corev1.Secret](in.View, key.Resource, key.Namespace, key.Name), in.Now)
+		if r.Certificates.add(leaf != nil); leaf != nil && (r.NextExpiry.IsZero() || leaf.NotAfter.Before(r.NextExpiry)) {
+			r.NextExpiry = leaf.NotAfter
+		}
+		name := key.Name
+		if len(validation.IsDNS1123Subdomain(name)) > 0 { // a Gateway may name anything
+			name = "INVALID-NAME"
+		}
+		c.command = "kubectl create secret tls " + name + " --cert FILE --key FILE --dry-run=client -o yaml | kubectl apply -f -"
+		stored, _ := in.View.Get(acmestate.RecordKey(key.Namespace, key.Name))
+		if record := acmestate.Decode(stored); len(record.Owners) > 0 {
+			c.command = "kubectl describe gateway/" + record.Owners[0].Name
+			if record.Owners[0].Resource == ingress.Resource {
+				c.command = "holt why ingress/" + record.Owners[0].Name
+			}
+			if condition := record.Condition; condition.Status != metav1.ConditionTrue {
+				c.reason, c.stuck = joined(c.reason, condition.Message), c.stuck && condition.Reason != acmestate.ReasonOrdering
+			}
+		}
+		if c.reason != "" {
+			r.add(c.severity(), key.Namespace, "secret/"+name, c.reason, c.command)
+		}
+	}
+}
+
+// certificateCause returns the certificate if it is valid now, and what is wrong with it.
+func certificateCause(s *corev1.Secret, now time.Time) (*x509.Certificate, cause) {
+	if s == nil {
+		return nil, cause{reason: "no certificate", stuck: true}
+	}
+	pair, err := tls.X509KeyPair(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
+	if err != nil {
+		return nil, cause{reason: "unusable certificate: " + strings.TrimPrefix(err.Error(), "tls: "), stuck: true}
+	}
+	switch leaf, left := pair.Leaf, pair.Leaf.NotAfter.Sub(now); {
+	case left < 0:
+		return nil, cause{reason: "the certificate expired " + duration.HumanDuration(-left) + " ago", stuck: true}
+	case now.Before(leaf.NotBefore):
+		return nil, cause{reason: "the certificate is not valid before " + leaf.NotBefore.Format(time.RFC3339), stuck: true}
+	case left < min(soon, leaf.NotAfter.Sub(leaf.NotBefore)/4):
+		return leaf, cause{reason: "the certificate ends in " + duration.HumanDuration(left)}
+	}
+	return pair.Leaf, cause{}
+}

@@ -1,0 +1,90 @@
+package overview
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/client"
+)
+
+const (
+	fetchTimeout  = 20 * time.Second
+	watchInterval = 2 * time.Second
+	clearScreen   = "\x1b[H\x1b[2J"
+)
+
+// Fetch asks the first server that answers.
+func Fetch(ctx context.Context, c *client.Client) (*Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	var r Report
+	switch err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: Path}, &r); {
+	case apierrors.IsNotFound(err):
+		return nil, errors.New("the server is too old for holt status: upgrade it, or use holt member list")
+	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err):
+		return nil, fmt.Errorf("holt status needs the kubeconfig of an administrator: %w", err)
+	case err != nil:
+		return nil, fmt.Errorf("no server gives a report; run systemctl status holt@server on the servers:\n%w", err)
+	}
+	return &r, nil
+}
+
+// Display prints reports.
+type Display struct {
+	Out, Err  io.Writer
+	JSON, All bool
+	// Watch repeats the report until the context ends, also while no server answers. JSON then has a line for each report.
+	Watch bool
+	// Terminal makes each report of a watch replace the last one.
+	Terminal bool
+}
+
+// Run prints what fetch returns.
+func (d Display) Run(ctx context.Context, fetch func(context.Context) (*Report, error)) error {
+	for {
+		r, err := fetch(ctx)
+		switch {
+		case !d.Watch && err != nil:
+			return err
+		case !d.Watch:
+			return d.print(r)
+		case ctx.Err() != nil:
+			return nil
+		case d.Terminal && !d.JSON:
+			fmt.Fprint(d.Out, clearScreen)
+		}
+		if err != nil {
+			fmt.Fprintln(d.Err, "holt:", err)
+		} else if err := d.print(r); err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(watchInterval):
+		}
+	}
+}
+
+func (d Display) print(r *Report) error {
+	if d.JSON {
+		enc := json.NewEncoder(d.Out)
+		if !d.Watch {
+			enc.SetIndent("", "  ")
+		}
+		return enc.Encode(r)
+	}
+	text := r.Text(d.All)
+	if d.Watch && !d.Terminal {
+		text += "\n"
+	}
+	_, err := io.WriteString(d.Out, text)
+	return err
+}

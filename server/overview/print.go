@@ -1,0 +1,95 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
+)
+
+// Six problems and the summary make 24 lines.
+const (
+	screenProblems = 6
+	screenReason   = 200
+)
+
+// Text returns the report for a person. Unless all is set, it has only the first problems, and cuts long reasons.
+func (r *Report) Text(all bool) string {
+	var b strings.Builder
+	problems, width := r.Problems, maxReason
+	if !all {
+		problems, width = problems[:min(len(problems), screenProblems)], screenReason
+	}
+	for _, p := range problems {
+		if p.Namespace != "" {
+			p.Object += " in " + p.Namespace
+		}
+		fmt.Fprintf(&b, "%-8s %s: %s\n         $ %s\n", strings.ToUpper(string(p.Severity)), p.Object, oneLine(p.Reason, width), p.Command)
+	}
+	switch more := r.Errors + r.Warnings - len(problems); {
+	case len(problems) == 0:
+		b.WriteString("The cluster is healthy.\n")
+	case more > 0 && all:
+		fmt.Fprintf(&b, "and %d more\n", more)
+	case more > 0:
+		fmt.Fprintf(&b, "and %d more: holt status --all\n", more)
+	}
+	b.WriteString("\n")
+	r.writeSummary(&b)
+	return b.String()
+}
+
+func (r *Report) writeSummary(b *strings.Builder) {
+	row := func(name, text string) { fmt.Fprintf(b, "%-15s %s\n", name, text) }
+	count := func(name string, c Count, text string) {
+		if c.Total > 0 {
+			row(name, fmt.Sprintf("%d/%d %s", c.Healthy, c.Total, text))
+		}
+	}
+	var servers []string
+	for _, s := range r.Servers {
+		switch {
+		case !s.Alive:
+			servers = append(servers, s.Name+" (no answer)")
+		case s.Name == r.Leader:
+			servers = append(servers, s.Name+" (leader)")
+		default:
+			servers = append(servers, fmt.Sprintf("%s (lag %d)", s.Name, s.Lag))
+		}
+	}
+	row("Servers", strings.Join(servers, ", "))
+	count("Nodes", r.Nodes, fmt.Sprintf("ready; requested: cpu %d%%, memory %d%%, pods %d%%", r.Requested["cpu"], r.Requested["memory"], r.Requested["pods"]))
+	count("Workloads", r.Workloads, "as desired")
+	count("Pods", r.Pods, "ready")
+	count("Load balancers", r.LoadBalancers, "ready")
+	count("Sites", r.Sites, "served")
+	valid, backup, versions, source := "valid", "no scheduled backup found", "servers: "+tally(serverVersions(r.Servers)), ""
+	if !r.NextExpiry.IsZero() {
+		valid += "; the next ends in " + duration.HumanDuration(r.NextExpiry.Sub(r.Time))
+	}
+	if !r.LastBackup.IsZero() {
+		backup = duration.HumanDuration(max(0, r.Time.Sub(r.LastBackup))) + " ago"
+	}
+	if len(r.NodeVersions) > 0 {
+		versions += "; nodes: " + tally(r.NodeVersions)
+	}
+	if r.Leader == "" {
+		source = "; its state may be old"
+	}
+	count("Certificates", r.Certificates, valid)
+	row("Last backup", backup)
+	row("Versions", versions)
+	row("Seen by", r.Server+" at "+r.Time.UTC().Format(time.DateTime)+" UTC"+source)
+}
+
+// tally lists names with their counts.
+func tally(counts map[string]int) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprintf("%s (%d)", name, counts[name]))
+	}
+	return strings.Join(parts, ", ")
+}

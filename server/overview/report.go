@@ -1,0 +1,158 @@
+package overview
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/sitefeed"
+)
+
+// Path is the route of the report.
+const Path = "/holt/v1/overview"
+
+const (
+	// maxProblems bounds the listed problems of one area and severity.
+	maxProblems = 50
+	maxReason   = 1000
+)
+
+// Severity is Error if something does not work, and Warning if it is at risk or in progress.
+type Severity string
+
+// The severities, which sort by their names.
+const (
+	Error   Severity = "error"
+	Warning Severity = "warning"
+)
+
+// Report is the state of a cluster as one server sees it.
+type Report struct {
+	Server string    `json:"server"`
+	Time   time.Time `json:"time"`
+	// Leader is empty if the server knows no leader. The objects may be out of date then.
+	Leader string `json:"leader"`
+	// Errors and Warnings count all problems, also the unlisted ones.
+	Errors   int       `json:"errors"`
+	Warnings int       `json:"warnings"`
+	Problems []Problem `json:"problems"`
+
+	Servers       []Server `json:"servers"`
+	Nodes         Count    `json:"nodes"`
+	Pods          Count    `json:"pods"`
+	Workloads     Count    `json:"workloads"`
+	LoadBalancers Count    `json:"loadBalancers"`
+	Sites         Count    `json:"sites"`
+	Certificates  Count    `json:"certificates"`
+	// Requested is the percentage of the ready nodes' cpu, memory and pods that pods request.
+	Requested map[string]int `json:"requested"`
+	// NextExpiry is the earliest end of a valid certificate.
+	NextExpiry time.Time `json:"nextExpiry,omitzero"`
+	LastBackup time.Time `json:"lastBackup,omitzero"`
+	// NodeVersions counts the nodes by their version.
+	NodeVersions map[string]int `json:"nodeVersions"`
+
+	listed map[Severity]int // in the area that is being checked
+}
+
+// Count says how many objects are healthy.
+type Count struct {
+	Healthy int `json:"healthy"`
+	Total   int `json:"total"`
+}
+
+func (c *Count) add(healthy bool) {
+	if c.Total++; healthy {
+		c.Healthy++
+	}
+}
+
+// Problem is one thing that needs attention.
+type Problem struct {
+	Severity  Severity `json:"severity"`
+	Object    string   `json:"object"` // kind/name
+	Namespace string   `json:"namespace,omitempty"`
+	Reason    string   `json:"reason"`
+	// Command helps to understand or to mend the problem.
+	Command string `json:"command"`
+
+	position int // among the problems of its area and severity
+}
+
+// Input is what a report is made from.
+type Input struct {
+	Server, Leader string
+	Servers        []Server
+	View           fsm.View
+	// Sites select the objects that sites use.
+	Sites []sitefeed.Source
+	Now   time.Time
+}
+
+// Build is pure. Errors come first. The areas take turns, so that many problems of one area hide no other area.
+func Build(in Input) *Report {
+	r := &Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers, Problems: []Problem{}}
+	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkWorkloads, checkLoadBalancers, checkSites,
+		checkCertificates, checkBackups} {
+		r.listed = map[Severity]int{}
+		check(r, in)
+	}
+	slices.SortStableFunc(r.Problems, func(a, b Problem) int {
+		return cmp.Or(cmp.Compare(a.Severity, b.Severity), a.position-b.position)
+	})
+	return r
+}
+
+// add notes a problem. It appends the namespace to the command.
+func (r *Report) add(s Severity, namespace, object, reason, command string) {
+	if s == Error {
+		r.Errors++
+	} else {
+		r.Warnings++
+	}
+	if r.listed[s]++; r.listed[s] > maxProblems {
+		return
+	}
+	if namespace != "" {
+		command += " -n " + namespace
+	}
+	r.Problems = append(r.Problems, Problem{s, object, namespace, oneLine(reason, maxReason), command, r.listed[s]})
+}
+
+// oneLine removes what could control a terminal, because containers and nodes write the messages.
+func oneLine(text string, limit int) string {
+	words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+	line := []rune(strings.Join(words, " "))
+	if len(line) > limit {
+		line = append(line[:limit-1], '…')
+	}
+	return string(line)
+}
+
+// list yields a resource's objects that are not being deleted.
+func list[T fsm.Value](v fsm.View, resource string) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for o := range v.List(resource, "") {
+			if obj, ok := o.Value.(T); ok && obj.GetDeletionTimestamp() == nil && !yield(obj) {
+				return
+			}
+		}
+	}
+}
+
+// get returns an object, or nil.
+func get[T fsm.Value](v fsm.View, resource, namespace, name string) (obj T) {
+	if o, ok := v.Get(fsm.Key{Resource: resource, Namespace: namespace, Name: name}); ok {
+		obj, _ = o.Value.(T)
+	}
+	return obj
+}
+
+// joined joins the parts that are not empty by colons.
+func joined(parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), ": ")
+}

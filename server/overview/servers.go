@@ -1,0 +1,83 @@
+package overview
+
+import (
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
+)
+
+// maxLag is more entries than a healthy follower is behind under load.
+const maxLag = 1000
+
+// Server is one member of the Raft group.
+type Server struct {
+	Name  string `json:"name"`
+	Voter bool   `json:"voter"`
+	Alive bool   `json:"alive"`
+	// Lag counts the entries that the most advanced server has, and this server has not applied.
+	Lag uint64 `json:"lag"`
+	// Version is empty if the server does not tell it.
+	Version string `json:"version,omitempty"`
+	// LastBackup and BackupError describe the server's scheduled backups.
+	LastBackup  time.Time `json:"lastBackup,omitzero"`
+	BackupError string    `json:"backupError,omitempty"`
+	// BackupSeconds is their interval. It is zero without a schedule, and if the server does not tell it.
+	BackupSeconds int64 `json:"backupSeconds,omitempty"`
+}
+
+func onMachine(name, unit string) string {
+	return fmt.Sprintf("journalctl -u %s   # on %s", unit, name)
+}
+
+func checkServers(r *Report, in Input) {
+	var voters Count
+	for _, s := range in.Servers {
+		if s.Voter {
+			voters.add(s.Alive)
+		}
+	}
+	if majority := voters.Total/2 + 1; in.Leader == "" && voters.Healthy < majority {
+		r.add(Error, "", "cluster", fmt.Sprintf("no leader: %d of %d voters answer, and %d must; start or reconnect the others",
+			voters.Healthy, voters.Total, majority), "holt server recover --help   # only if their disks are lost")
+	} else if in.Leader == "" {
+		r.add(Error, "", "cluster", "no leader: a majority answers, and the election has not ended", "holt member list")
+	}
+	for _, s := range in.Servers {
+		switch object := "server/" + s.Name; {
+		case !s.Alive:
+			r.add(Error, "", object, "does not answer "+in.Server, onMachine(s.Name, "holt@server"))
+		case s.Lag > maxLag:
+			r.add(Warning, "", object, fmt.Sprintf("is %d entries behind", s.Lag), onMachine(s.Name, "holt@server"))
+		case !s.Voter:
+			r.add(Warning, "", object, "does not vote yet", "holt member list")
+		}
+	}
+	if versions := serverVersions(in.Servers); len(versions) > 1 {
+		r.add(Warning, "", "cluster", "the servers run different versions: "+tally(versions), "systemctl restart holt@server   # after installing, on each old server")
+	}
+}
+
+func serverVersions(servers []Server) map[string]int {
+	versions := map[string]int{}
+	for _, s := range servers {
+		if s.Version != "" {
+			versions[s.Version]++
+		}
+	}
+	return versions
+}
+
+func checkBackups(r *Report, in Input) {
+	for _, s := range in.Servers {
+		if s.LastBackup.After(r.LastBackup) {
+			r.LastBackup = s.LastBackup
+		}
+		switch age := in.Now.Sub(s.LastBackup); {
+		case s.BackupError != "":
+			r.add(Warning, "", "server/"+s.Name, "the scheduled backup failed: "+s.BackupError, "holt snapshot save FILE")
+		case s.BackupSeconds > 0 && !s.LastBackup.IsZero() && age > 2*time.Duration(s.BackupSeconds)*time.Second:
+			r.add(Warning, "", "server/"+s.Name, "the scheduled backup is overdue: the last is "+duration.HumanDuration(age)+" old", "holt snapshot save FILE")
+		}
+	}
+}
