@@ -14,11 +14,13 @@ import (
 
 func proxyConfig(s *Sites) httpproxy.Config {
 	return httpproxy.Config{
-		Log:          s.cfg.Log,
-		Node:         s.cfg.NodeName,
-		Permits:      s.cfg.Permits,
-		Dial:         s.cfg.Dial,
-		DialExternal: s.cfg.Guard.externalDialer(s.cfg.Dial),
+		Log:           s.cfg.Log,
+		Node:          s.cfg.NodeName,
+		Permits:       s.cfg.Permits,
+		Dial:          s.cfg.Dial,
+		DialExternal:  s.cfg.Guard.externalDialer(s.cfg.Dial),
+		HTTPChallenge: s.challenges.HTTP,
+		ALPNChallenge: s.challenges.ALPN,
 	}
 }
 

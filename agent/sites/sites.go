@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/httpproxy"
+	"github.com/holt-project/holt/internal/acmechallenge"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/routing"
 	"github.com/holt-project/holt/internal/routing/feed"
@@ -64,10 +65,11 @@ type Config struct {
 
 // Sites serves the sites of a node.
 type Sites struct {
-	cfg      Config
-	proxy    atomic.Pointer[httpproxy.Proxy] // nil until the first listener is wanted
-	progress progress
-	reporter *reporter
+	cfg        Config
+	proxy      atomic.Pointer[httpproxy.Proxy] // nil until the first listener is wanted
+	progress   progress
+	reporter   *reporter
+	challenges acmechallenge.Responder
 
 	objects  feed.Objects
 	sources  []source

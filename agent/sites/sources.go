@@ -29,6 +29,7 @@ func (in *input) secret(namespace, name string) *corev1.Secret {
 func newSources(s *Sites) []source {
 	return []source{
 		ingressSource(),
+		challengeSource(&s.challenges),
 	}
 }
 
