@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/image/control"
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/network/wireguard"
+	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/proxy"
@@ -65,6 +66,8 @@ type agent struct {
 	health       *nodeHealth
 	synced       chan struct{} // closed when all pods of the API and all Services are known
 	pool         *gossip.Pool
+
+	policies *networkpolicy.Enforcer
 
 	// What has changed: the pods of this node, and of those the mirrors, all nodes, this agent's Node and its subnet,
 	// and the volumes that are folders of this node.
@@ -147,6 +150,9 @@ func (a *agent) run(ctx context.Context) error {
 		return err
 	}
 	a.cluster = newCluster(a.client, a.Name, a.data("volumes"), a.changed, a.Log)
+	if err := openPolicies(ctx, a); err != nil {
+		return err
+	}
 	a.startCaches(ctx, &wg)
 	if err := a.openStores(ctx); err != nil {
 		return err

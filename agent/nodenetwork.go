@@ -35,6 +35,7 @@ func (a *agent) openNetwork(ctx context.Context) (err error) {
 
 // feedNetwork starts the loops that pass Services, nodes and host ports to the proxy, DNS and the routes.
 func (a *agent) feedNetwork(ctx context.Context, wg *sync.WaitGroup) {
+	runPolicies(ctx, wg, a)
 	feedDNS(ctx, wg, a)
 	feedServiceRanges(ctx, wg, a)
 	feedProxy(ctx, wg, a)

@@ -45,7 +45,8 @@ func (a *agent) openPods() error {
 		// The parent of another root belongs to the administrator or to a local cluster.
 		OwnsCgroupParent: a.CgroupRoot == DefaultCgroupRoot,
 	}, pods.Parts{Cluster: a.desired, Sources: a.desired, Synced: a.synced, RuntimeHandler: a.cluster.RuntimeHandler,
-		Images: &importingStore{a.images, a.ImportDir}, Users: a.images, Links: a.network, Permits: a.fence,
+		Images: &importingStore{a.images, a.ImportDir}, Users: a.images, Permits: a.fence,
+		Links:        policyLinks{a.network, a.policies, a.desired},
 		Certificates: certificateAPI{a.client, a.Name},
 		Node:         ownNode{a.cluster},
 		Admit:        func(pod *corev1.Pod) (string, string) { return a.health.admit(pod) },

@@ -17,6 +17,7 @@ func startProxy(a *agent) (*proxy.Proxy, error) {
 	return proxy.Start(proxy.Config{
 		Node: a.Name, NodeIPs: a.nodeIPs, PodCIDRs: dualstack.PodSubnets(a.node), ClusterCIDRs: g.ClusterCIDRs(), ServiceCIDRs: g.ServiceCIDRs(),
 		Nodes: a.cluster.nodes.List, Secret: a.grant.GossipKey,
+		Permits: a.policies.Permits, Changed: a.policies.SetDestination,
 		Interceptor: a.network, DNS: a.dns, DNSAddr: netip.AddrPortFrom(g.DNS, 53),
 	}, a.Log)
 }
@@ -37,6 +38,9 @@ func feedProxy(ctx context.Context, wg *sync.WaitGroup, a *agent) {
 	})
 	a.hostPorts.raise() // static pods may be running already
 	wg.Go(func() {
-		onChange(ctx, a.hostPorts, 0, func() { a.proxy.UpdateHostPorts(a.desired.Pods(), a.network.Addresses()) })
+		onChange(ctx, a.hostPorts, 0, func() {
+			a.policies.PodsChanged()
+			a.proxy.UpdateHostPorts(a.desired.Pods(), a.network.Addresses())
+		})
 	})
 }

@@ -18,13 +18,14 @@ func newSites(a *agent) *sites.Sites {
 	machines := &nodeAddrSet{nodes: a.cluster.nodes.List}
 	return sites.New(sites.Config{
 		NodeName: a.Name, API: a.client, Services: a.cluster.feed, Pods: a.desired.Pods,
-		Synced: []<-chan struct{}{a.synced, a.cluster.nodes.Synced()},
+		Synced: []<-chan struct{}{a.synced, a.cluster.nodes.Synced(), a.policies.Ready()},
 		Node:   func() *corev1.Node { return a.cluster.nodes.Get("", a.Name) },
 		Guard: sites.Guard{IsPod: a.grant.Cluster.ClusterCIDRs().Contains, IsNode: machines.contains, Lookup: net.DefaultResolver.LookupNetIP,
 			IsService: func(addr netip.Addr) bool { return a.network.ServiceRanges().Contains(addr) }},
 		Inherited: a.inherited,
 		Listen:    func(port uint16) (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", port)) },
 		Intercept: a.proxy.UpdateLocal,
+		Permits:   a.policies.PermitsSite,
 		Dial:      new(net.Dialer).DialContext,
 		Warn:      func(reason, message string) { a.cluster.recordNode(corev1.EventTypeWarning, reason, message) },
 		AccessLog: os.Stdout, Log: a.Log,

@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 func networkPolicy() *Kind {
@@ -24,7 +23,6 @@ func networkPolicy() *Kind {
 		Namespaced: true,
 		New:        func() fsm.Value { return &networkingv1.NetworkPolicy{} },
 		NewList:    func() runtime.Object { return &networkingv1.NetworkPolicyList{} },
-		Warnings:   storedOnly(warnings.NoNetworkPolicies),
 		Default:    defaultNetworkPolicy,
 		Prepare: specified[*networkingv1.NetworkPolicy]{
 			spec: func(p *networkingv1.NetworkPolicy) any { return &p.Spec },

@@ -44,7 +44,6 @@ func TestAcceptedManifestsAndTheirWarnings(t *testing.T) {
 		{"secrets", `type: kubernetes.io/tls, data: {tls.crt: "", tls.key: ""}`, "failed to find any PEM data"},
 		{"resourcequotas", `spec: {hard: {cpu: 2, limits.cpu: 1}}`, "ResourceQuota cpu (2) should be less than limits.cpu (1)"},
 		{"persistentvolumeclaims", `spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 100m}}}`, "fractional byte value"},
-		{"networkpolicies.networking.k8s.io", `spec: {}`, "does not enforce"},
 		{"deviceclasses.resource.k8s.io", `spec: {}`, "does not allocate devices"},
 	} {
 		k := find(t, tc.resource)

@@ -2,8 +2,7 @@ package warnings
 
 // These warnings are for objects that Holt stores without acting on them.
 const (
-	NoNetworkPolicies = "Holt stores this NetworkPolicy but does not enforce it: all traffic stays allowed"
-	NoCSI             = "Holt stores this object but does not call CSI drivers: use the default StorageClass for volumes"
-	NoDevices         = "Holt stores this object but does not allocate devices to pods"
-	NoFlowControl     = "Holt stores this object but does not use it: the API is shared equally among users"
+	NoCSI         = "Holt stores this object but does not call CSI drivers: use the default StorageClass for volumes"
+	NoDevices     = "Holt stores this object but does not allocate devices to pods"
+	NoFlowControl = "Holt stores this object but does not use it: the API is shared equally among users"
 )

@@ -1,0 +1,14 @@
+// Package networkpolicy enforces NetworkPolicies on one node: in the nftables table holt-policy for packets, and by
+// Permits for the connections that the node's proxies make. DESIGN.md has the reasons.
+//
+//	API, leases, proxy --> queue --> model --> ruleset and gate --> table --> kernel
+//	                                   \--> Permits, PermitsSite
+//
+// # Invariants
+//
+//   - Without a policy in the cluster there is no table, and no watch of pods or namespaces.
+//   - The table changes only from complete lists, and in one transaction. It stays when the agent ends.
+//   - After a successful Sync, the table and Permits agree with every change that was queued before.
+//
+// All methods of Enforcer may be called concurrently. Only Sync, Repair and Run wait for the kernel.
+package networkpolicy

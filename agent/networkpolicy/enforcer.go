@@ -1,0 +1,263 @@
+package networkpolicy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/dualstack"
+)
+
+// Config describes the node.
+type Config struct {
+	NodeIPs  dualstack.Addrs
+	PodCIDRs []netip.Prefix
+	DNS      netip.Addr
+	// ProxyMark is the bit of the mark that the packets to the proxy have.
+	ProxyMark uint32
+	// Transact runs one transaction of nftables.
+	Transact func(build func(*nftables.Conn) error) error
+	// LocalPods returns the node's pods by the name of their link.
+	LocalPods func() map[string]LocalPod
+	// WatchPeers is called for the first policy. It starts to call SetNamespace, SetPeer and PeersListed. These calls
+	// must have ended when stop returns.
+	WatchPeers func(*Enforcer) (stop func())
+	// Enter runs f on a thread of the node's network namespace. Nil means the process' own.
+	Enter func(f func() error) error
+}
+
+// ErrIncomplete says that the lists of the API have not arrived. The kernel keeps the rules that it has.
+var ErrIncomplete = errors.New("the node has not yet read the cluster's NetworkPolicies")
+
+// The modes of an Enforcer.
+const (
+	idle      int32 = iota // there is no table
+	inherited              // the table is the last agent's, so the proxies permit nothing yet
+	enforcing
+)
+
+// Enforcer keeps one node's rules. Make it with New.
+type Enforcer struct {
+	cfg   Config
+	log   *slog.Logger
+	mode  atomic.Int32
+	wake  chan struct{}
+	ready chan struct{}
+
+	queueMu sync.Mutex
+	queue   []func()
+
+	// A writer of the model holds both locks, and a reader holds either.
+	modelMu sync.RWMutex
+	model   *model
+
+	mu           sync.Mutex // guards what follows
+	destinations map[destination][]netip.AddrPort
+	localPods    map[string]LocalPod
+	ruleset      *ruleset // nil unless enforcing
+	stopPeers    func()   // nil unless peers are watched
+
+	policiesListed, peersListed, podsCurrent bool
+}
+
+// New returns an enforcer that leaves the kernel alone until PoliciesListed.
+func New(cfg Config, log *slog.Logger) (*Enforcer, error) {
+	if cfg.Enter == nil {
+		cfg.Enter = func(f func() error) error { return f() }
+	}
+	e := &Enforcer{cfg: cfg, log: log, wake: make(chan struct{}, 1), ready: make(chan struct{}), model: newModel(cfg.PodCIDRs),
+		destinations: map[destination][]netip.AddrPort{}}
+	e.model.setEndpoint(key{source: fromDNS}, dnsEndpoint(cfg.DNS))
+	var exists bool
+	if err := cfg.Enter(func() (err error) { exists, err = tableExists(&nftables.Conn{}); return err }); err != nil {
+		return nil, fmt.Errorf("look for the nftables table %s: %w", TableName, err)
+	}
+	if exists {
+		e.mode.Store(inherited)
+	} else {
+		close(e.ready)
+	}
+	return e, nil
+}
+
+// Ready is closed once Permits no longer refuses everything, as it does while the table is the last agent's.
+func (e *Enforcer) Ready() <-chan struct{} { return e.ready }
+
+func (e *Enforcer) setMode(mode int32) {
+	if e.mode.Swap(mode) == inherited {
+		close(e.ready)
+	}
+}
+
+// Permits reports whether the proxy may connect this client to this backend. The node itself has no privilege here.
+func (e *Enforcer) Permits(client netip.Addr, protocol uint8, backend netip.AddrPort) bool {
+	if client.IsLoopback() {
+		client = e.cfg.NodeIPs.For(client)
+	}
+	return e.permits(client, protocol, backend, false)
+}
+
+// PermitsSite reports whether this node may send requests of Ingresses and Gateways to the backend.
+func (e *Enforcer) PermitsSite(backend netip.AddrPort) bool {
+	return e.permits(e.cfg.NodeIPs.For(backend.Addr()), unix.IPPROTO_TCP, backend, true)
+}
+
+func (e *Enforcer) permits(client netip.Addr, protocol uint8, backend netip.AddrPort, site bool) bool {
+	if mode := e.mode.Load(); mode != enforcing {
+		return mode == idle
+	}
+	e.modelMu.RLock()
+	defer e.modelMu.RUnlock()
+	return e.model.permits(client, protocol, backend, site)
+}
+
+// Run applies the changes until ctx ends.
+func (e *Enforcer) Run(ctx context.Context) {
+	const batch, retry = 5 * time.Millisecond, time.Second
+	var sweep <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-sweep:
+			sweep = nil
+			e.forgetRemotePods()
+			continue
+		case <-e.wake:
+		}
+		pause := batch
+		if err := e.Sync(); err != nil && !errors.Is(err, ErrIncomplete) {
+			e.log.Error("a change of NetworkPolicies is delayed", "error", err)
+			pause = retry
+			e.PodsChanged()
+		}
+		if sweep == nil && e.mode.Load() == enforcing {
+			sweep = time.After(time.Second)
+		}
+		sleep(ctx, pause)
+	}
+}
+
+// Sync applies the queued changes now.
+func (e *Enforcer) Sync() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.queueMu.Lock()
+	queue := e.queue
+	e.queue = nil
+	e.queueMu.Unlock()
+	for _, change := range queue {
+		e.modelMu.Lock()
+		change()
+		e.modelMu.Unlock()
+	}
+	defer func() { e.model.touched = map[netip.Addr]bool{} }() // a new ruleset reads the whole model
+	if e.model.policies > 0 && e.stopPeers == nil {
+		e.stopPeers = e.cfg.WatchPeers(e)
+	}
+	var err error
+	switch {
+	case e.policiesListed && e.model.policies == 0:
+		err = e.stop()
+	case e.policiesListed && e.peersListed:
+		err = e.enforce()
+	default:
+		return ErrIncomplete
+	}
+	if err != nil {
+		return fmt.Errorf("write the nftables table %s: %w", TableName, err)
+	}
+	return nil
+}
+
+func (e *Enforcer) stop() error {
+	e.ruleset = nil
+	if e.mode.Load() != idle {
+		if err := e.cfg.Transact(func(c *nftables.Conn) error { deleteTable(c); return nil }); err != nil {
+			return err
+		}
+		e.setMode(idle)
+	}
+	if e.stopPeers != nil {
+		e.stopPeers()
+		e.stopPeers = nil
+		e.enqueue(func() { // behind the last changes of the watch
+			e.peersListed = false
+			e.model.forgetPeers()
+		})
+	}
+	return nil
+}
+
+func (e *Enforcer) enforce() error {
+	if !e.podsCurrent {
+		pods := e.cfg.LocalPods()
+		e.modelMu.Lock()
+		e.model.setLocalPods(e.localPods, pods)
+		e.modelMu.Unlock()
+		e.localPods, e.podsCurrent = pods, true
+	}
+	e.setMode(enforcing)
+	if e.ruleset == nil {
+		e.ruleset = newRuleset(e.cfg, e.model, e.destinations)
+	}
+	e.ruleset.update()
+	if err := e.ruleset.table.commit(e.cfg.Transact); err != nil {
+		return err
+	}
+	e.forget(e.ruleset.staleLocal)
+	return nil
+}
+
+// forgetRemotePods runs apart from Sync, because it reads all tracked connections of the node.
+func (e *Enforcer) forgetRemotePods() {
+	var stale addrSet
+	e.mu.Lock()
+	if e.ruleset != nil {
+		stale, e.ruleset.staleRemote = e.ruleset.staleRemote, addrSet{}
+	}
+	e.mu.Unlock()
+	e.forget(stale)
+}
+
+func (e *Enforcer) forget(stale addrSet) {
+	if err := e.cfg.Enter(stale.forgetConnections); err != nil {
+		e.log.Warn("connections of former pods stay tracked; check that the kernel has nf_conntrack_netlink", "error", err)
+	}
+	clear(stale)
+}
+
+// Has reports whether a Sync has applied exactly these policies to the namespace.
+func (e *Enforcer) Has(namespace string, policies []networkingv1.NetworkPolicy) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	var have map[string]*policy
+	if ns := e.model.namespaces[namespace]; ns != nil && e.ruleset != nil {
+		have = ns.policies
+	}
+	return len(have) == len(policies) && !slices.ContainsFunc(policies, func(np networkingv1.NetworkPolicy) bool {
+		return have[np.Name] == nil || have[np.Name].id != compile(&np).id
+	})
+}
+
+// Repair writes the table again if another program has changed it.
+func (e *Enforcer) Repair(read *nftables.Conn) (restored bool, err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.ruleset == nil || e.ruleset.table.installed && e.ruleset.table.intact(read) {
+		return false, nil
+	}
+	e.ruleset.table.installed = false
+	err = e.ruleset.table.commit(e.cfg.Transact)
+	return err == nil, err
+}

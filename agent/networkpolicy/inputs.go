@@ -1,0 +1,142 @@
+package networkpolicy
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/podpeer"
+)
+
+// LocalPod is a pod that has a link on this node.
+type LocalPod struct {
+	Addrs []netip.Addr
+	// Pod is nil if the object is gone.
+	Pod *corev1.Pod
+}
+
+// enqueue leaves a change for the next Sync, which calls it with both locks held.
+func (e *Enforcer) enqueue(change func()) {
+	e.queueMu.Lock()
+	e.queue = append(e.queue, change)
+	e.queueMu.Unlock()
+	select {
+	case e.wake <- struct{}{}:
+	default:
+	}
+}
+
+// SetPolicy takes a change as a client.Cache reports it. So do SetNamespace, SetPeer and SetNode.
+func (e *Enforcer) SetPolicy(old, now *networkingv1.NetworkPolicy) {
+	var p *policy
+	if now != nil {
+		p = compile(now)
+	}
+	np := cmp.Or(now, old)
+	e.enqueue(func() { e.model.setPolicy(np.Namespace, np.Name, p) })
+}
+
+// SetNamespace takes a namespace's labels.
+func (e *Enforcer) SetNamespace(old, now *corev1.Namespace) {
+	ns := cmp.Or(now, old)
+	e.enqueue(func() { e.model.setNamespace(ns.Name, now != nil, ns.Labels) })
+}
+
+// SetPeer takes a pod of any node.
+func (e *Enforcer) SetPeer(old, now *podpeer.Peer) {
+	p := cmp.Or(now, old)
+	e.enqueue(func() {
+		if k := (key{fromPeer, p.Namespace + "/" + p.Name}); now == nil {
+			e.model.removeEndpoint(k)
+		} else {
+			e.model.setEndpoint(k, &endpoint{addrs: p.Addrs, pod: p})
+		}
+	})
+}
+
+// SetNode takes the addresses from which a node reaches pods.
+func (e *Enforcer) SetNode(old, now *corev1.Node) {
+	for _, like := range e.cfg.NodeIPs {
+		addrs := sourcesOf(now, like)
+		if slices.Equal(addrs, sourcesOf(old, like)) {
+			continue
+		}
+		k := key{fromNode, fmt.Sprint(cmp.Or(now, old).Name, "/", familyOf(like).suffix)}
+		e.enqueue(func() {
+			if addrs == nil {
+				e.model.removeEndpoint(k)
+			} else {
+				e.model.setEndpoint(k, &endpoint{addrs: addrs, node: addrs[0]})
+			}
+		})
+	}
+}
+
+// sourcesOf returns a node's address of one family and its address on the overlay, or nil.
+func sourcesOf(n *corev1.Node, like netip.Addr) []netip.Addr {
+	if n == nil {
+		return nil
+	}
+	addr, subnet := dualstack.NodeAddrs(n).For(like), dualstack.PodSubnets(n).For(like)
+	if !addr.IsValid() || !subnet.IsValid() {
+		return nil
+	}
+	return []netip.Addr{addr, subnet.Addr()}
+}
+
+// SetDestination takes the backends of an address that the proxy intercepts. It has no backends once it is gone.
+func (e *Enforcer) SetDestination(protocol uint8, addr netip.AddrPort, backends []netip.AddrPort) {
+	d, backends := destination{protocol, addr}, slices.Clone(backends)
+	e.enqueue(func() {
+		if e.destinations[d] = backends; len(backends) == 0 {
+			delete(e.destinations, d)
+		}
+		if e.ruleset != nil {
+			e.ruleset.gate.setDestination(d, backends)
+		}
+	})
+}
+
+// PodsChanged says that Config.LocalPods has another result.
+func (e *Enforcer) PodsChanged() { e.enqueue(func() { e.podsCurrent = false }) }
+
+// PoliciesListed says that all policies, nodes and local pods are known.
+func (e *Enforcer) PoliciesListed() { e.enqueue(func() { e.policiesListed = true }) }
+
+// PeersListed says that Config.WatchPeers has given all namespaces and pods.
+func (e *Enforcer) PeersListed() { e.enqueue(func() { e.peersListed = true }) }
+
+// setLocalPods takes the pods by link. A deleted pod keeps its labels until its link is gone.
+func (m *model) setLocalPods(before, now map[string]LocalPod) {
+	for link := range before {
+		if _, ok := now[link]; !ok {
+			m.removeEndpoint(key{fromLease, link})
+		}
+	}
+	for link, local := range now {
+		old, e := m.endpoints[key{fromLease, link}], &endpoint{addrs: local.Addrs, link: link}
+		if local.Pod != nil {
+			e.pod = podpeer.Of(local.Pod)
+			e.pod.Addrs = nil
+		}
+		if old == nil || !slices.Equal(old.addrs, e.addrs) || e.pod != nil && (old.pod == nil || !old.pod.Equal(e.pod)) {
+			m.setEndpoint(key{fromLease, link}, e)
+		}
+	}
+}
+
+// dnsEndpoint lets cluster DNS look like the pods of CoreDNS, which the usual egress rules select.
+func dnsEndpoint(addr netip.Addr) *endpoint {
+	return &endpoint{addrs: []netip.Addr{addr}, pod: &podpeer.Peer{
+		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Labels: map[string]string{"k8s-app": "kube-dns"}},
+		Ports: []podpeer.Port{
+			{Name: "dns", Protocol: corev1.ProtocolUDP, Number: 53}, {Name: "dns-tcp", Protocol: corev1.ProtocolTCP, Number: 53},
+		},
+	}}
+}

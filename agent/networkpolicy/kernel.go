@@ -1,0 +1,157 @@
+package networkpolicy
+
+import (
+	"errors"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
+)
+
+// elementsPerMessage keeps a list of the longest elements below the 64 KiB of a netlink attribute.
+const elementsPerMessage = 500
+
+// elementLists holds elements by their set.
+type elementLists map[*object][]nftables.SetElement
+
+func (l elementLists) add(set *object, key string, chain *object) {
+	e := nftables.SetElement{Key: []byte(key)}
+	if chain != nil {
+		e.VerdictData = &expr.Verdict{Kind: expr.VerdictJump, Chain: chain.name}
+	}
+	l[set] = append(l[set], e)
+}
+
+func (l elementLists) send(queue func(*nftables.Set, []nftables.SetElement) error) (err error) {
+	for o, elements := range l {
+		for chunk := range slices.Chunk(elements, elementsPerMessage) {
+			err = errors.Join(err, queue(o.set, chunk))
+		}
+	}
+	return err
+}
+
+// commit writes the changes in one transaction. It replaces the whole table at first, and after an error.
+func (t *table) commit(transact func(func(*nftables.Conn) error) error) error {
+	garbage := t.collect()
+	created := slices.Collect(maps.Keys(t.added))
+	if !t.installed {
+		garbage, created, t.before = nil, slices.Collect(maps.Values(t.objects)), nil
+	}
+	deleted, added := t.changedElements(created)
+	t.added, t.before = map[*object]bool{}, map[elementID]elementState{}
+	if len(garbage)+len(created)+len(deleted)+len(added) == 0 {
+		return nil
+	}
+	err := transact(func(c *nftables.Conn) error {
+		if !t.installed {
+			deleteTable(c)
+			c.AddTable(tableHeader)
+		}
+		err := errors.Join(create(c, created), deleted.send(c.SetDeleteElements), added.send(c.SetAddElements))
+		for _, o := range garbage {
+			if o.set != nil {
+				c.DelSet(o.set)
+			} else {
+				c.FlushChain(o.chain)
+				c.DelChain(o.chain)
+			}
+		}
+		return err
+	})
+	t.installed = err == nil
+	return err
+}
+
+func (t *table) changedElements(created []*object) (deleted, added elementLists) {
+	deleted, added = elementLists{}, elementLists{}
+	for id, old := range t.before {
+		now := id.state()
+		if now == old || id.set.refs == 0 {
+			continue
+		}
+		if old.present {
+			deleted.add(id.set, id.key, nil)
+		}
+		if now.present {
+			added.add(id.set, id.key, now.chain)
+		}
+	}
+	for _, o := range created {
+		added[o] = o.intervals
+		for key, chain := range o.elements {
+			added.add(o, key, chain)
+		}
+	}
+	return deleted, added
+}
+
+func create(c *nftables.Conn, objects []*object) (err error) {
+	for _, o := range objects {
+		if o.set != nil {
+			err = errors.Join(err, c.AddSet(o.set, nil))
+		} else {
+			c.AddChain(o.chain)
+		}
+	}
+	for _, o := range objects {
+		for _, rule := range o.rules {
+			c.AddRule(&nftables.Rule{Table: tableHeader, Chain: o.chain, Exprs: rule})
+		}
+	}
+	return err
+}
+
+func deleteTable(c *nftables.Conn) {
+	c.AddTable(tableHeader) // deleting a missing table is an error
+	c.DelTable(tableHeader)
+}
+
+func tableExists(c *nftables.Conn) (bool, error) {
+	tables, err := c.ListTablesOfFamily(tableHeader.Family)
+	return slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }), err
+}
+
+// intact compares the numbers of rules and elements with the kernel's. A table that cannot be read is not intact.
+func (t *table) intact(c *nftables.Conn) bool {
+	if have, err := c.ListTableOfFamily(TableName, tableHeader.Family); err != nil || have.Flags != 0 { // dormant is a flag
+		return false
+	}
+	for _, o := range t.objects {
+		if o.set != nil {
+			if have, err := c.GetSetElements(o.set); err != nil || len(have) != len(o.elements)+len(o.intervals) {
+				return false
+			}
+		} else if have, err := c.GetRules(tableHeader, o.chain); err != nil || len(have) != len(o.rules) {
+			return false
+		}
+	}
+	return true
+}
+
+type addrSet map[netip.Addr]bool
+
+// MatchConntrackFlow implements netlink.CustomConntrackFilter.
+func (s addrSet) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
+	return slices.ContainsFunc([]net.IP{flow.Forward.SrcIP, flow.Reverse.SrcIP}, func(ip net.IP) bool {
+		addr, _ := netip.AddrFromSlice(ip)
+		return s[addr.Unmap()]
+	})
+}
+
+// forgetConnections deletes the tracked connections of the addresses, in the calling thread's namespace.
+func (s addrSet) forgetConnections() (err error) {
+	families := map[*family]bool{}
+	for addr := range s {
+		families[familyOf(addr)] = true
+	}
+	for f := range families {
+		_, familyErr := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.InetFamily(f.number), s)
+		err = errors.Join(err, familyErr)
+	}
+	return err
+}

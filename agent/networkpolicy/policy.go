@@ -1,0 +1,178 @@
+package networkpolicy
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/utils/ptr"
+)
+
+// sitesLabel, in the namespaceSelector of an ingress rule, stands for the agents that serve Ingresses and Gateways.
+const sitesLabel = "holt.dev/sites"
+
+type direction int
+
+const (
+	ingress direction = iota
+	egress
+	directions
+)
+
+func (d direction) String() string { return [...]string{"ingress", "egress"}[d] }
+
+// policy is a compiled NetworkPolicy. It never changes.
+type policy struct {
+	id       string // differs if the spec differs
+	subjects selector
+	isolates [directions]bool
+	rules    [directions][]*rule
+}
+
+type rule struct {
+	peersID   string // equal for rules with equal peers
+	anyPeer   bool
+	sites     bool
+	selectors []selector
+	blocks    ranges
+	ports     []port // empty means all traffic
+}
+
+// selector selects pods of one namespace, or of the namespaces that match.
+type selector struct {
+	namespace        string
+	namespaces, pods labels.Selector
+}
+
+// port is a name or a range.
+type port struct {
+	protocol    uint8
+	name        string
+	first, last uint16
+}
+
+func compile(np *networkingv1.NetworkPolicy) *policy {
+	p := &policy{
+		id:       fmt.Sprintf("%s/%.100s/%s", np.Namespace, np.Name, digest(np.Name, &np.Spec)),
+		subjects: selector{namespace: np.Namespace, pods: compileSelector(&np.Spec.PodSelector)},
+	}
+	p.isolates[ingress] = slices.Contains(np.Spec.PolicyTypes, networkingv1.PolicyTypeIngress)
+	p.isolates[egress] = slices.Contains(np.Spec.PolicyTypes, networkingv1.PolicyTypeEgress)
+	for _, r := range np.Spec.Ingress {
+		p.rules[ingress] = append(p.rules[ingress], compileRule(np.Namespace, ingress, r.From, r.Ports))
+	}
+	for _, r := range np.Spec.Egress {
+		p.rules[egress] = append(p.rules[egress], compileRule(np.Namespace, egress, r.To, r.Ports))
+	}
+	return p
+}
+
+func compileRule(namespace string, d direction, peers []networkingv1.NetworkPolicyPeer, ports []networkingv1.NetworkPolicyPort) *rule {
+	r := &rule{anyPeer: len(peers) == 0}
+	scope := "" // rules of different namespaces share their sets unless a peer depends on the namespace
+	for _, peer := range peers {
+		switch {
+		case peer.IPBlock != nil:
+			r.blocks = append(r.blocks, rangesOf(peer.IPBlock)...)
+		case peer.NamespaceSelector != nil:
+			r.selectors = append(r.selectors, selector{namespaces: compileSelector(peer.NamespaceSelector), pods: compileSelector(peer.PodSelector)})
+			r.sites = r.sites || d == ingress && peer.PodSelector == nil && peer.NamespaceSelector.MatchLabels[sitesLabel] == "true"
+		case peer.PodSelector != nil:
+			r.selectors, scope = append(r.selectors, selector{namespace: namespace, pods: compileSelector(peer.PodSelector)}), namespace
+		}
+	}
+	r.blocks, r.peersID = merge(r.blocks), digest(scope, r.sites, peers)
+	for _, p := range ports {
+		out := port{protocol: protocolNumber(ptr.Deref(p.Protocol, corev1.ProtocolTCP))}
+		switch {
+		case p.Port == nil:
+			out.last = math.MaxUint16
+		case p.Port.Type == intstr.String:
+			out.name = p.Port.StrVal
+		default:
+			out.first, out.last = uint16(p.Port.IntVal), uint16(ptr.Deref(p.EndPort, p.Port.IntVal))
+		}
+		r.ports = append(r.ports, out)
+	}
+	return r
+}
+
+func compileSelector(s *metav1.LabelSelector) labels.Selector {
+	if s == nil {
+		return labels.Everything()
+	}
+	compiled, err := metav1.LabelSelectorAsSelector(s)
+	if err != nil { // the API refuses such a selector
+		return labels.Nothing()
+	}
+	return compiled
+}
+
+func protocolNumber(p corev1.Protocol) uint8 {
+	switch p {
+	case corev1.ProtocolUDP:
+		return unix.IPPROTO_UDP
+	case corev1.ProtocolSCTP:
+		return unix.IPPROTO_SCTP
+	}
+	return unix.IPPROTO_TCP
+}
+
+// digest names a content. It is long enough that no tenant can find a content with another tenant's name.
+func digest(parts ...any) string {
+	data, _ := json.Marshal(parts) // strings and API types always encode
+	return fmt.Sprintf("%.12x", sha256.Sum256(data))
+}
+
+func (s selector) matches(e *endpoint) bool {
+	if e == nil || e.namespace == nil {
+		return false
+	}
+	inScope := e.pod.Namespace == s.namespace || s.namespaces != nil && e.namespace.known && s.namespaces.Matches(e.namespace.labels)
+	return inScope && s.pods.Matches(labels.Set(e.pod.Labels))
+}
+
+// selects reports whether the rule names the endpoint apart from its address. A block with a node's address also
+// stands for the node's address on the overlay.
+func (r *rule) selects(e *endpoint, site bool) bool {
+	if e != nil && e.node.IsValid() {
+		return site && r.sites || r.blocks.contains(e.node)
+	}
+	return slices.ContainsFunc(r.selectors, func(s selector) bool { return s.matches(e) })
+}
+
+// matchesPeer takes a nil endpoint for an address outside the cluster.
+func (r *rule) matchesPeer(addr netip.Addr, e *endpoint, site bool) bool {
+	return r.anyPeer || r.blocks.contains(addr) || r.selects(e, site)
+}
+
+func (r *rule) matchesPort(protocol uint8, number uint16, server *endpoint) bool {
+	return len(r.ports) == 0 || slices.ContainsFunc(r.ports, func(p port) bool {
+		if p.name != "" {
+			return p.protocol == protocol && slices.Contains(p.numbers(server), number)
+		}
+		return p.protocol == protocol && p.first <= number && number <= p.last
+	})
+}
+
+// numbers resolves a named port. Two containers of a pod may use one name.
+func (p port) numbers(server *endpoint) (numbers []uint16) {
+	if server == nil || server.pod == nil {
+		return nil
+	}
+	for _, have := range server.pod.Ports {
+		if have.Name == p.name && protocolNumber(have.Protocol) == p.protocol {
+			numbers = append(numbers, have.Number)
+		}
+	}
+	return numbers
+}

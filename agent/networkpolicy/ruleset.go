@@ -1,0 +1,235 @@
+package networkpolicy
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// ruleset translates the model to the table. It exists while policies are enforced.
+type ruleset struct {
+	model    *model
+	table    *table
+	families []*family
+	gate     *gate
+
+	pods   [directions]*object      // maps from the link of an isolated pod to its chain
+	links  map[string]bool          // of all local pods
+	groups map[*object]*group       // the sets that follow endpoints
+	owners map[netip.Addr]types.UID // of the addresses that are local or have been in a group
+	// The connections of these addresses belong to former pods.
+	staleLocal, staleRemote addrSet
+}
+
+// group fills a set from the endpoints.
+type group struct {
+	family   *family
+	elements func(netip.Addr, *endpoint) []string
+	members  map[netip.Addr][]string
+}
+
+func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrPort) *ruleset {
+	t := newTable()
+	r := &ruleset{model: m, table: t, links: map[string]bool{}, groups: map[*object]*group{}, owners: map[netip.Addr]types.UID{},
+		staleLocal: addrSet{}, staleRemote: addrSet{}}
+	t.removed = func(o *object) { delete(r.groups, o) }
+	for _, subnet := range cfg.PodCIDRs {
+		r.families = append(r.families, familyOf(subnet.Addr()))
+	}
+	r.gate = newGate(cfg, m, t)
+	established := connState.masked(expr.CmpOpNeq, word(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)...)
+	// An accept ends only its own base chain, so a forwarded packet has to pass both directions.
+	for d, link := range [directions]field{ingress: outputLink, egress: inputLink} {
+		r.pods[d] = t.verdictMap(fmt.Sprint(direction(d), "_pods"), link)
+		t.baseChain(fmt.Sprint("forward_", direction(d)), nftables.ChainHookForward, func(c *object) {
+			c.rule(established, accept)
+			c.rule(lookUp(c.use(r.gate.hairpins), inputLink, outputLink), accept)
+			c.rule(lookUp(c.use(r.pods[d]), link))
+		})
+	}
+	t.baseChain("input", nftables.ChainHookInput, func(c *object) {
+		const neighborSolicitation, neighborAdvertisement = 135, 136
+		c.rule(established, accept)
+		c.rule(packetMark.masked(expr.CmpOpNeq, word(cfg.ProxyMark)...), jump(c.use(r.gate.chain())))
+		c.rule(l4Protocol.is(unix.IPPROTO_ICMPV6), icmpType.between([]byte{neighborSolicitation}, []byte{neighborAdvertisement}), accept)
+		c.rule(lookUp(c.use(r.pods[egress]), inputLink))
+	})
+	for d, backends := range destinations {
+		r.gate.setDestination(d, backends)
+	}
+	for addr := range m.claims {
+		m.touched[addr] = true
+		if e := m.at(addr); e.link != "" { // running pods keep their connections
+			r.owners[addr] = e.uid()
+		}
+	}
+	return r
+}
+
+// update brings the table up to the model's touched addresses.
+func (r *ruleset) update() {
+	for addr := range r.model.touched {
+		e := r.model.at(addr)
+		if owner, ok := r.owners[addr]; ok && owner != e.uid() {
+			delete(r.owners, addr)
+			if !r.model.isLocal(addr) {
+				r.staleRemote[addr] = true
+			}
+		}
+		for set, g := range r.groups {
+			r.updateMember(set, g, addr)
+		}
+		if e != nil && e.link != "" {
+			if _, ok := r.owners[addr]; !ok {
+				r.owners[addr], r.staleLocal[addr] = e.uid(), true
+			}
+			r.links[e.link] = true
+			r.setPod(e.link, e)
+		}
+	}
+	for link := range r.links {
+		if r.model.endpoints[key{fromLease, link}] == nil {
+			delete(r.links, link)
+			r.setPod(link, nil)
+		}
+	}
+	r.gate.update()
+}
+
+// uid tells the successive owners of an address apart.
+func (e *endpoint) uid() types.UID {
+	switch {
+	case e == nil:
+		return ""
+	case e.link != "" || e.pod == nil:
+		return types.UID(e.link)
+	}
+	return e.pod.UID
+}
+
+// setPod takes nil for a pod that has gone.
+func (r *ruleset) setPod(link string, e *endpoint) {
+	r.gate.setClient(link, e)
+	for d := range directions {
+		if e.isolated(d) {
+			r.table.put(r.pods[d], linkKey(link), r.podChain(d, e.policies[d]))
+		} else {
+			r.table.keep(r.pods[d], linkKey(link), false)
+		}
+	}
+}
+
+// podChain is shared by the pods that have these policies.
+func (r *ruleset) podChain(d direction, policies []*policy) *object {
+	policies = slices.SortedFunc(slices.Values(policies), func(a, b *policy) int { return strings.Compare(a.id, b.id) })
+	ids := make([]string, len(policies))
+	for i, p := range policies {
+		ids[i] = p.id
+	}
+	return r.table.chain(fmt.Sprint(d, "_", digest(ids)), func(c *object) {
+		for _, p := range policies {
+			c.rule(jump(c.use(r.policyChain(d, p))))
+		}
+		c.rule(exprs{&expr.Counter{}}, drop)
+	})
+}
+
+// policyChain matches the peers, and further chains match the ports. So the rules grow with the sum of both.
+func (r *ruleset) policyChain(d direction, p *policy) *object {
+	return r.table.chain(fmt.Sprint(d, "/", p.id), func(c *object) {
+		for i, rule := range p.rules[d] {
+			verdict := accept
+			if len(rule.ports) > 0 {
+				verdict = jump(c.use(r.portsChain(fmt.Sprint(c.name, "/", i), d, p, rule)))
+			}
+			if rule.anyPeer {
+				c.rule(verdict)
+				continue
+			}
+			for _, f := range r.families {
+				peer := [directions]field{ingress: f.source, egress: f.destination}[d]
+				selected := r.group("peers"+f.suffix+"_"+rule.peersID, f, func(addr netip.Addr, e *endpoint) []string {
+					if !rule.blocks.contains(addr) && rule.selects(e, true) {
+						return []string{addrKey(addr)}
+					}
+					return nil
+				}, peer)
+				c.rule(f.match(), lookUp(c.use(selected), peer), verdict)
+				if blocks := r.table.intervals(f, rule.blocks); blocks != nil {
+					c.rule(f.match(), lookUp(c.use(blocks), peer), verdict)
+				}
+			}
+		}
+	})
+}
+
+func (r *ruleset) portsChain(name string, d direction, p *policy, rule *rule) *object {
+	isServer := func(addr netip.Addr, e *endpoint) bool {
+		if d == ingress {
+			return e.link != "" && p.subjects.matches(e)
+		}
+		return rule.matchesPeer(addr, e, false)
+	}
+	return r.table.chain(name, func(c *object) {
+		var named []port
+		for _, port := range rule.ports {
+			if port.name != "" {
+				named = append(named, port)
+			} else {
+				c.rule(l4Protocol.is(port.protocol), serverPort.between(portBytes(port.first), portBytes(port.last)), accept)
+			}
+		}
+		if len(named) == 0 {
+			return
+		}
+		for _, f := range r.families {
+			fields := []field{f.destination, l4Protocol, serverPort}
+			set := r.group(name+"/named"+f.suffix, f, func(addr netip.Addr, e *endpoint) (elements []string) {
+				for _, port := range named {
+					for _, number := range port.numbers(e) {
+						if isServer(addr, e) {
+							elements = append(elements, destination{port.protocol, netip.AddrPortFrom(addr, number)}.key())
+						}
+					}
+				}
+				return elements
+			}, fields...)
+			c.rule(f.match(), lookUp(c.use(set), fields...), accept)
+		}
+	})
+}
+
+func (r *ruleset) group(name string, f *family, elements func(netip.Addr, *endpoint) []string, fields ...field) *object {
+	set := r.table.set(name, fields...)
+	if r.groups[set] == nil {
+		r.groups[set] = &group{f, elements, map[netip.Addr][]string{}}
+		for addr := range r.model.claims {
+			r.updateMember(set, r.groups[set], addr)
+		}
+	}
+	return set
+}
+
+func (r *ruleset) updateMember(set *object, g *group, addr netip.Addr) {
+	for _, element := range g.members[addr] {
+		r.table.keep(set, element, false)
+	}
+	delete(g.members, addr)
+	e := r.model.at(addr)
+	if e == nil || familyOf(addr) != g.family {
+		return
+	}
+	for _, element := range g.elements(addr, e) {
+		r.table.keep(set, element, true)
+		g.members[addr] = append(g.members[addr], element)
+		if _, ok := r.owners[addr]; !ok && e.link == "" {
+			r.owners[addr] = e.uid()
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package networkpolicy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/podpeer"
+)
+
+var policiesGVR = networkingv1.SchemeGroupVersion.WithResource("networkpolicies")
+
+// WatchPolicies passes the policies to the enforcer until ctx ends. The channels say that nodes and local pods are known.
+func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...<-chan struct{}) {
+	const retry, olderRetry = 500 * time.Millisecond, 5 * time.Second
+	for older := false; ctx.Err() == nil; {
+		_, err := listPolicies(ctx, c, "", "limit=1")
+		if err == nil {
+			break
+		}
+		if !apierrors.IsForbidden(err) { // the agent's other watches log the cause
+			sleep(ctx, retry)
+			continue
+		}
+		if !older && awaitAll(ctx, known...) {
+			older = true
+			e.log.Warn("this node enforces no NetworkPolicy until the servers are upgraded", "error", err)
+			e.PoliciesListed()
+		}
+		sleep(ctx, olderRetry)
+	}
+	policies := client.NewCache[networkingv1.NetworkPolicy](c, policiesGVR, "", func() {}, e.log)
+	policies.Observe(e.SetPolicy)
+	var wg sync.WaitGroup
+	wg.Go(func() { policies.Run(ctx) })
+	if awaitAll(ctx, known...) && awaitAll(ctx, policies.Synced()) {
+		e.PoliciesListed()
+	}
+	wg.Wait()
+}
+
+// WatchPeers returns a Config.WatchPeers that follows the API, at most until ctx ends.
+func WatchPeers(ctx context.Context, c *client.Client) func(*Enforcer) (stop func()) {
+	return func(e *Enforcer) func() {
+		ctx, cancel := context.WithCancel(ctx)
+		namespaces := client.NewCache[corev1.Namespace](c, corev1.SchemeGroupVersion.WithResource("namespaces"), "", func() {}, e.log)
+		namespaces.Observe(e.SetNamespace)
+		peers := client.NewCache[podpeer.Peer](c, podpeer.Resource, "", func() {}, e.log)
+		peers.Observe(e.SetPeer)
+		var wg sync.WaitGroup
+		wg.Go(func() { namespaces.Run(ctx) })
+		wg.Go(func() { peers.Run(ctx) })
+		wg.Go(func() {
+			if awaitAll(ctx, namespaces.Synced(), peers.Synced()) {
+				e.PeersListed()
+			}
+		})
+		return func() {
+			cancel()
+			wg.Wait()
+		}
+	}
+}
+
+// AwaitPolicies waits until the node enforces the policies that are older than the pod. The watch of policies may lag
+// behind the watch of pods, so it asks a server. A static pod, and a pod that has run before, cause no request.
+func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod, static bool) error {
+	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+		err := e.Sync()
+		if err == nil && !static && pod.Status.PodIP == "" {
+			err = compareWithServer(ctx, c, e, pod)
+		}
+		if !errors.Is(err, ErrIncomplete) {
+			return err
+		}
+		if sleep(ctx, pause); ctx.Err() != nil {
+			return fmt.Errorf("%w: %w", err, ctx.Err())
+		}
+	}
+}
+
+func compareWithServer(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod) error {
+	policies, err := listPolicies(ctx, c, pod.Namespace, "resourceVersion="+pod.ResourceVersion) // needs no leader
+	switch {
+	case apierrors.IsForbidden(err): // an older server
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrIncomplete, err)
+	case !e.Has(pod.Namespace, policies):
+		return ErrIncomplete
+	}
+	return nil
+}
+
+func listPolicies(ctx context.Context, c *client.Client, namespace, query string) ([]networkingv1.NetworkPolicy, error) {
+	var list networkingv1.NetworkPolicyList
+	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(policiesGVR, namespace, "", ""), Query: query}, &list)
+	return list.Items, err
+}
+
+// awaitAll returns false if ctx ends before all channels are closed.
+func awaitAll(ctx context.Context, channels ...<-chan struct{}) bool {
+	for _, c := range channels {
+		select {
+		case <-c:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

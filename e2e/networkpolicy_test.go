@@ -1,0 +1,103 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/holt-project/holt/e2e/harness"
+)
+
+const policyManifest = `apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: server}
+spec:
+  podSelector: {matchLabels: {app: whoami}}
+  ingress: [{from: [{podSelector: {matchLabels: {role: friend}}}]}]
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: clients}
+spec:
+  podSelector: {matchExpressions: [{key: role, operator: Exists}]}
+  egress:
+  - to: [{podSelector: {matchLabels: {app: whoami}}}]
+  - to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}, podSelector: {matchLabels: {k8s-app: kube-dns}}}]
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: client, labels: {role: friend}}
+spec:
+  nodeName: %s
+  restartPolicy: Never
+  containers:
+  - {name: shell, image: "holt.local/toolbox:1", args: [sleep]}
+  - {name: first, image: "holt.local/toolbox:1", args: [wget, -timeout, 1s, "https://10.43.0.1"]}
+`
+
+func TestNetworkPolicyAndDNSSettings(t *testing.T) {
+	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
+	settings := []string{"create", "configmap", "-n", "kube-system", "holt-dns", "--from-literal"}
+	networkNode{cluster: c}.awaitOutput(t, "aliases, line 1: write a name and then its target", append(settings, "aliases=shop.test")...)
+	kubectl(t, c, append(settings, "aliases=shop.test whoami.net.svc.cluster.local", "--from-literal", "upstreams=127.0.0.1")...)
+	whoamiIn(t, c, "net", 1)
+	pods, err := c.Pods(within(t, bound), "net", "app=whoami")
+	must(t, err)
+	server, client := networkNode{c, c.Agents()[0]}, networkNode{c, c.Agents()[1]}
+	if pods[0].Spec.NodeName != server.host.Name {
+		server, client = client, server
+	}
+	const answered, dropped = "pod=whoami-", "Client.Timeout"
+	expect := func(want string) {
+		t.Helper()
+		for _, url := range []string{"http://whoami", "http://" + pods[0].Status.PodIP + ":8080"} {
+			client.awaitOutput(t, want, "exec", "-n", "net", "client", "-c", "shell", "--", "toolbox", "wget", "-timeout", "1s", url)
+		}
+	}
+	file := filepath.Join(t.TempDir(), "policy.yaml")
+	must(t, os.WriteFile(file, fmt.Appendf(nil, policyManifest, client.host.Name), 0o600))
+	kubectl(t, c, "create", "-n", "net", "-f", file)
+	client.awaitOutput(t, "error:", "logs", "-n", "net", "client", "-c", "first")
+	if log := kubectl(t, c, "logs", "-n", "net", "client", "-c", "first"); !strings.Contains(log, "Timeout") && !strings.Contains(log, "deadline") {
+		t.Errorf("the pod's first connection was not dropped: %s", log)
+	}
+	expect(answered)
+	client.awaitWget(t, "http://shop.test.", answered)
+
+	site := func(want string) {
+		t.Helper()
+		for _, n := range c.Agents() {
+			must(t, harness.Await(within(t, bound), "the site answers "+want, func(ctx context.Context) error {
+				if got := fmt.Sprint(harness.Ask(ctx, nodeURL(n, 80))); !strings.Contains(got, want) {
+					return errors.New(got)
+				}
+				return nil
+			}))
+		}
+	}
+	kubectl(t, c, "create", "ingress", "-n", "net", "site", "--default-backend=whoami:80")
+	site("503 ")
+	kubectl(t, c, "patch", "-n", "net", "networkpolicy/server", "--type=json", "-p",
+		`[{"op":"add","path":"/spec/ingress/0/from/-","value":{"namespaceSelector":{"matchLabels":{"holt.dev/sites":"true"}}}}]`)
+	site(pods[0].Name)
+
+	kubectl(t, c, "label", "-n", "net", "pod/client", "--overwrite", "role=stranger")
+	expect(dropped)
+	must(t, c.Local.KillProcess(within(t, bound), server.host.Name))
+	must(t, c.Local.Start(within(t, bound), server.host.Name))
+	server.shell(t, "nft list table inet holt-policy; nft flush ruleset")
+	expect(dropped)
+
+	kubectl(t, c, "delete", "-n", "net", "networkpolicies", "--all")
+	expect(answered)
+	must(t, harness.Await(within(t, bound), "the tables are gone", func(context.Context) error {
+		if tables := server.shell(t, "nft list tables") + client.shell(t, "nft list tables"); strings.Contains(tables, "holt-policy") {
+			return errors.New(tables)
+		}
+		return nil
+	}))
+}
