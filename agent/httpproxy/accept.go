@@ -2,15 +2,18 @@ package httpproxy
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 	"github.com/holt-project/holt/internal/routing"
 )
 
@@ -55,7 +58,7 @@ var errNoListener = errors.New("no listener serves this port and name")
 
 // dispatch reads the PROXY header and the TLS handshake, and passes the connection to the code for its protocol.
 func (p *Proxy) dispatch(c *clientConn) (err error) {
-	c.SetReadDeadline(time.Now().Add(headerTimeout))
+	c.SetDeadline(time.Now().Add(httpserver.HeaderTimeout))
 	if inRanges(p.settings.Load().ProxyProtocolFrom, c.peer) {
 		if c.peer, c.unread, err = readProxyHeader(c.Conn, c.peer); err != nil {
 			return err
@@ -68,7 +71,7 @@ func (p *Proxy) dispatch(c *clientConn) (err error) {
 	}
 	if !port.tls {
 		c.protocol = routing.HTTP
-		p.clients.queue.put(c)
+		p.serveRequests(c, c)
 		return nil
 	}
 	c.secure = true
@@ -90,12 +93,16 @@ func (p *Proxy) dispatch(c *clientConn) (err error) {
 	}
 	switch c.protocol {
 	case routing.HTTPS:
-		p.clients.queue.put(secure)
+		p.serveRequests(c, secure)
 		return nil
 	case routing.TLSTerminate:
 		return p.serveStream(c, secure)
 	}
 	return secure.Close() // the handshake was the answer to a challenge
+}
+
+func (p *Proxy) serveRequests(c *clientConn, stream net.Conn) {
+	p.clients.server.Serve(stream, func(ctx context.Context, w httpserver.Writer, in *http.Request) { p.serveHTTP(ctx, c, w, in) })
 }
 
 func (p *Proxy) challengeCertificate(hello *tls.ClientHelloInfo) *tls.Certificate {
@@ -145,7 +152,7 @@ func (p *Proxy) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 // peekHello returns the ClientHello, or nil, and leaves its bytes to be read again.
 func peekHello(c *clientConn) (hello *tls.ClientHelloInfo) {
 	var seen bytes.Buffer
-	tls.Server(readOnlyConn{c, io.TeeReader(io.LimitReader(c, maxHeaderBytes), &seen)}, &tls.Config{
+	tls.Server(readOnlyConn{c, io.TeeReader(io.LimitReader(c, httpserver.MaxHeaderBytes), &seen)}, &tls.Config{
 		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			hello = h
 			return nil, io.EOF

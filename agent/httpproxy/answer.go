@@ -1,14 +1,12 @@
 package httpproxy
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -17,6 +15,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 )
 
 // sideTimeout bounds the requests for authentication, error pages and mirrors.
@@ -34,24 +34,11 @@ func (r *request) decorate(h http.Header) {
 	}
 }
 
-func (r *request) writeHead(status int) {
-	// The rest of an unread body must never be taken for a request.
-	if r.proxy.clients.draining.Load() || r.in.ProtoMajor == 1 && !r.out.body.complete() {
-		r.w.Header().Set("Connection", "close")
+func (r *request) ownHeader() http.Header {
+	if r.header == nil {
+		r.header = http.Header{}
 	}
-	r.status = status
-	r.w.WriteHeader(status)
-}
-
-// limitWrites bounds the wait for a stream's flow control, or lifts the bound. The connection bounds its own writes.
-func (r *request) limitWrites(on bool) {
-	if r.in.ProtoMajor == 2 {
-		var deadline time.Time
-		if on {
-			deadline = time.Now().Add(stallTimeout)
-		}
-		http.NewResponseController(r.w).SetWriteDeadline(deadline)
-	}
+	return r.header
 }
 
 // Write sends a part of the answer's body.
@@ -63,24 +50,23 @@ func (r *request) Write(p []byte) (int, error) {
 
 // writeText sends an answer of the proxy itself.
 func (r *request) writeText(status int, text string) {
-	h := r.w.Header()
+	h := r.ownHeader()
 	r.decorate(h)
 	if text != "" {
 		h.Set("Content-Type", "text/plain; charset=utf-8")
 		h.Set("X-Content-Type-Options", "nosniff")
 	}
-	if status != http.StatusNoContent && status != http.StatusNotModified {
-		h.Set("Content-Length", strconv.Itoa(len(text)))
-	}
-	r.writeHead(status)
-	r.limitWrites(true)
+	h.Set("Content-Length", strconv.Itoa(len(text)))
+	r.status = status
+	r.w.WriteHead(status, h)
 	r.Write([]byte(text))
+	r.w.End(nil)
 }
 
 // refuse sends an error in the form that the client and the rule want. The reason holds no text of the request.
 func (r *request) refuse(status int, reason string) {
 	if r.isGRPC() {
-		h := r.w.Header()
+		h := r.ownHeader()
 		h.Set("Content-Type", "application/grpc")
 		h.Set("Grpc-Status", grpcStatus(status))
 		h.Set("Grpc-Message", cmp.Or(reason, http.StatusText(status)))
@@ -126,7 +112,7 @@ func (r *request) serveErrorPage(status int) bool {
 		o.add("X-Service-Name", escapePath(r.backend.spec.Endpoints.Service))
 		o.add("X-Service-Port", escapePath(r.backend.spec.Endpoints.Port))
 	}
-	ctx, cancel := context.WithTimeout(r.in.Context(), sideTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, sideTimeout)
 	defer cancel()
 	page, _, err := r.proxy.endpoints.send(ctx, rule.errorPages, o, nil)
 	if err != nil {
@@ -139,17 +125,17 @@ func (r *request) serveErrorPage(status int) bool {
 	return true
 }
 
-// takeHeaders copies a backend's headers to the client's answer.
+// takeHeaders turns a backend's headers into those for the client.
 func (r *request) takeHeaders(answer *http.Response) http.Header {
-	h := r.w.Header()
-	removeConnectionOptions(answer.Header)
-	for name, values := range answer.Header {
-		if name == "Set-Cookie" {
-			values = append(h[name], values...) // the authentication may have set some
+	h := answer.Header
+	removeConnectionOptions(h)
+	for name := range h {
+		if hopByHop(name) {
+			delete(h, name)
 		}
-		if !hopByHop(name) {
-			h[name] = values
-		}
+	}
+	for name, values := range r.header {
+		h[name] = slices.Concat(values, h[name])
 	}
 	r.decorate(h)
 	return h
@@ -158,12 +144,11 @@ func (r *request) takeHeaders(answer *http.Response) http.Header {
 // relay streams an answer. It flushes before it waits for the backend, so a short answer takes a single write.
 func (r *request) relay(answer *http.Response) {
 	h := r.takeHeaders(answer)
-	if h["Content-Type"] == nil {
-		h["Content-Type"] = nil // or net/http would guess one
+	if answer.ContentLength < 0 || len(answer.Trailer) > 0 {
+		delete(h, "Content-Length")
 	}
 	for name := range answer.Trailer {
 		h.Add("Trailer", name)
-		delete(h, "Content-Length")
 	}
 	var out io.Writer = r
 	var compressor *gzip.Writer
@@ -173,19 +158,19 @@ func (r *request) relay(answer *http.Response) {
 			out = compressor
 		}
 	}
-	r.writeHead(answer.StatusCode)
-	if r.in.Method == http.MethodHead || r.status == http.StatusNoContent || r.status == http.StatusNotModified {
+	r.status = answer.StatusCode
+	r.w.WriteHead(r.status, h)
+	if !httpserver.HasBody(r.in.Method, r.status) {
+		r.w.End(nil)
 		return
 	}
-	control := http.NewResponseController(r.w)
 	if body, ok := answer.Body.(*http1Body); answer.ContentLength < 0 && (!ok || body.conn.reader.Buffered() == 0) {
-		control.Flush()
+		r.w.Flush()
 	}
 	buffer := buffers.Get().(*[bufferSize]byte)
 	defer buffers.Put(buffer)
 	for {
 		n, readErr := answer.Body.Read(buffer[:])
-		r.limitWrites(true)
 		var err error
 		if n > 0 {
 			_, err = out.Write(buffer[:n])
@@ -196,23 +181,15 @@ func (r *request) relay(answer *http.Response) {
 		if compressor != nil {
 			compressor.Flush()
 		}
-		if cmp.Or(err, control.Flush(), readErr) != nil {
-			r.aborted = true
-			return
+		if cmp.Or(err, r.w.Flush(), readErr) != nil {
+			return // without End, so the client sees that the answer broke off
 		}
-		r.limitWrites(false)
 	}
 	if compressor != nil {
 		compressor.Close()
 	}
-	if len(answer.Trailer) > 0 {
-		control.Flush() // or net/http would give a short body a length, which excludes trailers
-		for name, values := range answer.Trailer {
-			if httpguts.ValidTrailerHeader(name) {
-				h[http.TrailerPrefix+name] = values
-			}
-		}
-	}
+	maps.DeleteFunc(answer.Trailer, func(name string, _ []string) bool { return !httpguts.ValidTrailerHeader(name) })
+	r.w.End(answer.Trailer)
 }
 
 // switchProtocols turns both connections into a tunnel.
@@ -222,25 +199,14 @@ func (r *request) switchProtocols(answer *http.Response) {
 		r.fail(errors.New("the backend switched to a protocol that the client did not ask for"))
 		return
 	}
-	h := r.takeHeaders(answer)
-	h.Set("Connection", "Upgrade")
-	h.Set("Upgrade", protocol)
 	backend := answer.Body.(*http1Body).conn
 	if backend.unwatch != nil {
 		backend.unwatch() // the request's timeout does not hold for the tunnel
 	}
 	r.status = answer.StatusCode
-	client, buffered, err := http.NewResponseController(r.w).Hijack()
-	if err != nil {
-		r.aborted = true
-		return
+	client, fromClient, err := r.w.(httpserver.Upgrader).Upgrade(protocol, r.takeHeaders(answer))
+	if err == nil {
+		fromBackend := io.MultiReader(io.LimitReader(backend.reader, int64(backend.reader.Buffered())), backend.conn)
+		r.sent = tunnel(r.proxy.background, tunnelEnd{client, fromClient}, tunnelEnd{backend.conn, fromBackend}, r.out.timeouts.Read)
 	}
-	head := bytes.NewBufferString("HTTP/1.1 101 Switching Protocols\r\n")
-	h.Write(head)
-	head.WriteString("\r\n")
-	rest := func(reader *bufio.Reader, conn net.Conn) io.Reader {
-		return io.MultiReader(io.LimitReader(reader, int64(reader.Buffered())), conn)
-	}
-	r.sent = tunnel(r.proxy.background, tunnelEnd{client, rest(buffered.Reader, client)},
-		tunnelEnd{backend.conn, io.MultiReader(head, rest(backend.reader, backend.conn))}, r.out.timeouts.Read)
 }

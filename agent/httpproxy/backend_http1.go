@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 )
 
 const (
@@ -93,7 +95,7 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 }
 
 func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.Response, err error) {
-	c.ctx, c.readTimeout, c.received, c.readLimit = ctx, o.timeouts.Read, 0, maxHeaderBytes
+	c.ctx, c.readTimeout, c.received, c.readLimit = ctx, o.timeouts.Read, 0, httpserver.MaxHeaderBytes
 	streamed := o.body != nil && (o.body.length < 0 || !o.body.inMemory())
 	if _, limited := ctx.Deadline(); limited || streamed || c.readTimeout > 0 && c.readTimeout < watchAfter {
 		c.watch()
@@ -103,7 +105,7 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 	if o.body != nil && !streamed {
 		message = append(message, o.body.kept...)
 	}
-	sendTimeout := cmp.Or(o.timeouts.Send, stallTimeout)
+	sendTimeout := cmp.Or(o.timeouts.Send, httpserver.StallTimeout)
 	c.uploadEnd.Store(&noUpload)
 	c.written, err = c.write(message, sendTimeout)
 	buffers.Put(buffer)
@@ -269,7 +271,7 @@ func (c *backendConn) release(reusable bool) {
 
 func (c *backendConn) close() { c.socket.Close() }
 
-// http1Body is the body of an answer. It must be closed exactly once.
+// http1Body is the body of an answer. Its end releases the connection, so the next request finds it in the pool.
 type http1Body struct {
 	conn        *backendConn
 	body        io.Reader
@@ -277,12 +279,23 @@ type http1Body struct {
 }
 
 func (b *http1Body) Read(p []byte) (int, error) {
+	if b.conn == nil {
+		return 0, io.EOF
+	}
 	n, err := b.body.Read(p)
-	b.ended = err == io.EOF
+	if err == io.EOF {
+		b.ended = true
+		b.Close()
+	} else if err != nil {
+		b.keep = false
+	}
 	return n, err
 }
 
 func (b *http1Body) Close() error {
-	b.conn.release(b.keep && b.ended)
+	if b.conn != nil {
+		b.conn.release(b.keep && b.ended)
+		b.conn = nil
+	}
 	return nil
 }

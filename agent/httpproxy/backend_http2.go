@@ -10,9 +10,12 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 )
 
 // pingAfter is the shortest interval that servers of gRPC allow by default.
@@ -30,9 +33,9 @@ func (e *endpoint) newTransport(config *tls.Config, timeout time.Duration) *http
 	protocols.SetUnencryptedHTTP2(config == nil)
 	return &http.Transport{
 		Protocols: &protocols, DialContext: dial, DialTLSContext: dial,
-		DisableCompression: true, IdleConnTimeout: backendIdleTimeout, MaxResponseHeaderBytes: maxHeaderBytes,
+		DisableCompression: true, IdleConnTimeout: backendIdleTimeout, MaxResponseHeaderBytes: httpserver.MaxHeaderBytes,
 		HTTP2: &http.HTTP2Config{
-			SendPingTimeout: pingAfter, WriteByteTimeout: stallTimeout,
+			SendPingTimeout: pingAfter, WriteByteTimeout: httpserver.StallTimeout,
 			MaxReceiveBufferPerStream: 256 << 10, // the most that a slow client makes the proxy hold
 		},
 	}
@@ -51,6 +54,7 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 	for _, f := range o.header {
 		header[f.name] = append(header[f.name], f.value)
 	}
+	header.Set(hopsHeader, strconv.Itoa(o.hops+1))
 	if o.wantsTrailers {
 		header.Set("Te", "trailers")
 	}

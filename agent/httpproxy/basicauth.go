@@ -76,7 +76,7 @@ func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) boo
 		}
 	}
 	realm := strings.ReplaceAll(strings.ReplaceAll(spec.Realm, `\`, `\\`), `"`, `\"`)
-	r.w.Header().Set("Www-Authenticate", `Basic realm="`+realm+`"`)
+	r.ownHeader().Set("Www-Authenticate", `Basic realm="`+realm+`"`)
 	r.refuse(http.StatusUnauthorized, "")
 	return false
 }

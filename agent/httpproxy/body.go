@@ -3,19 +3,18 @@ package httpproxy
 import (
 	"errors"
 	"io"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 )
 
 const (
 	bufferSize = 32 << 10
 	maxReplay  = 64 << 10 // a body up to this size is kept, so that it can be sent again
-	// timePerByte is the waiting time that a client earns with each byte of a body, up to stallTimeout.
+	// timePerByte is the waiting time that a client earns with each byte of a body, up to httpserver.StallTimeout.
 	timePerByte = 10 * time.Millisecond
-	// lingerTimeout is how long the rest of an unwanted body is discarded. Closing at once could destroy the answer.
-	lingerTimeout = 2 * time.Second
 )
 
 var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
@@ -31,8 +30,7 @@ type requestBody struct {
 	length   int64 // -1 if unknown
 	limit    int64 // zero if unlimited
 	mayPause bool  // the client may be silent for any time
-	source   io.Reader
-	control  *http.ResponseController
+	source   httpserver.Body
 
 	received atomic.Int64
 	end      atomic.Pointer[error] // io.EOF, or why the body broke off
@@ -115,7 +113,7 @@ func (b *requestBody) receive(p []byte) (int, error) {
 		return 0, errBodyGone
 	}
 	n, err := b.source.Read(p)
-	b.patience = min(b.patience-time.Since(start)+time.Duration(n)*timePerByte, stallTimeout)
+	b.patience = min(b.patience-time.Since(start)+time.Duration(n)*timePerByte, httpserver.StallTimeout)
 	b.setDeadline(time.Time{})
 	return n, err
 }
@@ -125,7 +123,7 @@ func (b *requestBody) setDeadline(t time.Time) bool {
 	b.deadlineMu.Lock()
 	defer b.deadlineMu.Unlock()
 	if !b.finished && !b.mayPause {
-		b.control.SetReadDeadline(t)
+		b.source.SetReadDeadline(t)
 	}
 	return !b.finished
 }
@@ -138,10 +136,10 @@ func (b *requestBody) finish() {
 	b.deadlineMu.Lock()
 	b.finished = true
 	b.deadlineMu.Unlock()
-	b.control.SetReadDeadline(time.Unix(1, 0))
+	b.source.SetReadDeadline(time.Unix(1, 0))
 	b.readMu.Lock()
 	defer b.readMu.Unlock()
-	b.control.SetReadDeadline(time.Now().Add(lingerTimeout))
+	b.end.CompareAndSwap(nil, &errBodyGone)
 }
 
 type bodyReader struct {

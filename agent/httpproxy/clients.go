@@ -2,12 +2,10 @@ package httpproxy
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"log/slog"
 	"maps"
 	"net"
-	"net/http"
 	"net/netip"
 	"slices"
 	"sync"
@@ -15,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 	"github.com/holt-project/holt/internal/routing"
 )
 
@@ -47,28 +46,19 @@ func (c *clientConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (c *clientConn) Write(p []byte) (int, error) {
-	c.SetWriteDeadline(time.Now().Add(stallTimeout))
-	n, err := c.Conn.Write(p)
-	if err != nil {
-		c.Close()
-	}
-	return n, err
-}
-
-func (c *clientConn) CloseWrite() error { return closeWrite(c.Conn) }
+func (c *clientConn) CloseWrite() error { return httpserver.CloseWrite(c.Conn) }
 
 func (c *clientConn) Close() error {
 	c.clients.remove(c)
 	return c.Conn.Close()
 }
 
-// clients holds the listeners and connections, and net/http's server for the connections that speak HTTP.
+// clients holds the listeners and connections.
 type clients struct {
-	server   *http.Server
-	queue    *connQueue
-	draining atomic.Bool
-	drained  chan struct{} // gets a value when the last connection ends
+	server      *httpserver.Server
+	maxRequests int64 // in flight; each needs a backend connection
+	draining    atomic.Bool
+	drained     chan struct{} // gets a value when the last connection ends
 
 	mu                sync.Mutex
 	limit             int
@@ -77,33 +67,16 @@ type clients struct {
 	accepted, handled uint64
 }
 
-type connKey struct{}
-
-func newClients(handler http.HandlerFunc, log *slog.Logger) *clients {
+func newClients(log *slog.Logger) *clients {
 	c := &clients{
-		queue: &connQueue{conns: make(chan net.Conn), closed: make(chan struct{})}, drained: make(chan struct{}, 1),
+		server: httpserver.New(log), drained: make(chan struct{}, 1),
 		limit: maxConnections, listeners: map[*net.Listener]bool{}, conns: map[*clientConn]bool{},
 	}
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		c.limit = int(min(maxConnections, files.Cur/4)) // backends and pods need descriptors too
 	}
-	var protocols http.Protocols
-	protocols.SetHTTP1(true)
-	protocols.SetHTTP2(true)
-	protocols.SetUnencryptedHTTP2(true)
-	c.server = &http.Server{
-		Handler: handler, Protocols: &protocols, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes, DisableGeneralOptionsHandler: true,
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10, SendPingTimeout: 2 * idleTimeout},
-		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			if secure, ok := conn.(*tls.Conn); ok {
-				conn = secure.NetConn()
-			}
-			return context.WithValue(ctx, connKey{}, conn)
-		},
-	}
-	go c.server.Serve(c.queue)
+	c.maxRequests = 2 * int64(c.limit)
 	return c
 }
 
@@ -185,10 +158,11 @@ func (c *clients) drain(ctx context.Context) {
 	for _, l := range listeners {
 		(*l).Close()
 	}
+	c.server.Drain()
 	grace, cancel := context.WithTimeout(ctx, drainGrace)
 	defer cancel()
 	c.wait(grace)
-	c.server.Shutdown(ctx)
+	c.server.CloseIdle()
 	c.wait(ctx)
 
 	c.mu.Lock()
@@ -199,34 +173,3 @@ func (c *clients) drain(ctx context.Context) {
 		conn.Close()
 	}
 }
-
-// connQueue is the listener through which net/http gets connections.
-type connQueue struct {
-	conns  chan net.Conn
-	closed chan struct{}
-}
-
-func (q *connQueue) put(conn net.Conn) {
-	select {
-	case q.conns <- conn:
-	case <-q.closed:
-		conn.Close()
-	}
-}
-
-func (q *connQueue) Accept() (net.Conn, error) {
-	select {
-	case conn := <-q.conns:
-		return conn, nil
-	case <-q.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close is called once, by net/http.
-func (q *connQueue) Close() error {
-	close(q.closed)
-	return nil
-}
-
-func (q *connQueue) Addr() net.Addr { return &net.TCPAddr{} }

@@ -113,14 +113,14 @@ func (s *endpoints) external(address string) *endpoint {
 }
 
 // pick returns the next permitted endpoint that was not tried, or nil.
-func (s *endpoints) pick(b *routing.Backend, tried []*endpoint) *endpoint {
-	if b.External != "" {
+func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
+	if b.external != "" {
 		if len(tried) > 0 {
 			return nil
 		}
-		return s.external(b.External)
+		return s.external(b.external)
 	}
-	service := s.services.get(b.Endpoints)
+	service := s.services.get(b.spec.Endpoints)
 	if service == nil {
 		return nil
 	}

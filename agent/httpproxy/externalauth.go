@@ -29,7 +29,7 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 		return false
 	}
 	defer discard(answer)
-	h := r.w.Header()
+	h := r.ownHeader()
 	switch status := answer.StatusCode; {
 	case status < 300:
 		for _, name := range spec.ResponseHeaders {
@@ -75,16 +75,15 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 		}
 		o.method, o.host, o.target = cmp.Or(spec.Method, http.MethodGet), u.Host, u.RequestURI()
 		if spec.Backend == nil {
-			b = &backend{spec: &routing.Backend{External: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), strconv.Itoa(int(usualPort(u.Scheme)))))}}
+			b = &backend{spec: b.spec, external: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), strconv.Itoa(int(usualPort(u.Scheme)))))}
 		}
 		if u.Scheme == "https" && b.tls == nil {
-			b = &backend{spec: b.spec, tls: &tls.Config{ServerName: u.Hostname()}, tlsID: "https://" + u.Hostname()}
+			b = &backend{spec: b.spec, external: b.external, tls: &tls.Config{ServerName: u.Hostname()}, tlsID: "https://" + u.Hostname()}
 		}
 	}
 	for _, f := range r.out.header {
 		listed := func(name string) bool { return name == "*" || strings.EqualFold(name, f.name) }
-		if f.name == "Authorization" || describesOrigin(f.name) ||
-			slices.ContainsFunc(spec.RequestHeaders, listed) {
+		if f.name == "Authorization" || describesOrigin(f.name) || slices.ContainsFunc(spec.RequestHeaders, listed) {
 			o.add(f.name, f.value)
 		}
 	}

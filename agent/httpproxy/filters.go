@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 	"github.com/holt-project/holt/internal/routing"
 )
 
@@ -92,13 +93,13 @@ func redirect(r *request, spec *routing.Redirect) {
 		}
 		location = scheme + "://" + host + r.out.target
 	}
-	r.w.Header().Set("Location", location)
+	r.ownHeader().Set("Location", location)
 	r.writeText(cmp.Or(spec.Status, http.StatusFound), "")
 }
 
 // expand replaces the variables of a URL. All values keep their escapes, and cannot turn a path into a host.
 func expand(r *request, template routing.Template) string {
-	room := 4 * maxHeaderBytes
+	room := 4 * httpserver.MaxHeaderBytes
 	text := os.Expand(string(template), func(name string) string {
 		if room < 0 {
 			return ""

@@ -9,6 +9,12 @@ import (
 	"github.com/holt-project/holt/internal/routing"
 )
 
+// A backend may lead back to the sites. hopsHeader counts the passes of a request, which ends such loops.
+const (
+	hopsHeader = "X-Holt-Hops"
+	maxHops    = 8
+)
+
 // field is a header with a canonical name.
 type field struct{ name, value string }
 
@@ -58,6 +64,7 @@ func (o *outbound) appendHead(b []byte) []byte {
 	for _, f := range o.header {
 		b = appendField(b, f.name, f.value)
 	}
+	b = appendField(b, hopsHeader, strconv.Itoa(o.hops+1))
 	if o.upgrade != "" {
 		b = appendField(appendField(b, "Connection", "Upgrade"), "Upgrade", o.upgrade)
 	}
@@ -89,7 +96,9 @@ func hopByHop(name string) bool {
 }
 
 // framing reports whether only the proxy may write a header.
-func framing(name string) bool { return name == "Content-Length" || name == "Expect" || hopByHop(name) }
+func framing(name string) bool {
+	return name == "Content-Length" || name == "Expect" || name == hopsHeader || hopByHop(name)
+}
 
 // removeConnectionOptions removes the headers that the Connection header names.
 func removeConnectionOptions(h http.Header) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -26,7 +27,7 @@ type Config struct {
 
 	// Dial connects to endpoints. The caller of SetEndpoints leaves forbidden addresses out.
 	Dial dialFunc
-	// DialExternal connects to names that users wrote. The default refuses the addresses that belong to the node.
+	// DialExternal connects to the URLs of external authentication. It must refuse forbidden addresses. The default refuses all.
 	DialExternal dialFunc
 	// Permits is asked whenever an endpoint is picked.
 	Permits func(backend netip.AddrPort) bool
@@ -48,15 +49,6 @@ type Settings struct {
 	Compress          bool   // for all rules
 }
 
-// What a client may take. docs/http.md lists these limits.
-const (
-	headerTimeout  = 10 * time.Second // for the PROXY header with the TLS handshake, and for a request's headers
-	idleTimeout    = 75 * time.Second // between requests
-	stallTimeout   = 60 * time.Second // for one read of a body, and for one write
-	maxHeaderBytes = 64 << 10
-	maxStreams     = 128 // of one HTTP/2 connection
-)
-
 // Proxy serves the sites of a node.
 type Proxy struct {
 	config   Config
@@ -75,6 +67,7 @@ type Proxy struct {
 	stop       context.CancelFunc
 	mirrors    chan struct{} // a semaphore for mirrored requests
 	hashing    chan struct{} // a semaphore for password hashes
+	inFlight   atomic.Int64  // requests
 	lastWarned atomic.Int64  // in Unix seconds
 }
 
@@ -93,7 +86,7 @@ func New(config Config) (*Proxy, error) {
 		config.Dial = new(net.Dialer).DialContext
 	}
 	if config.DialExternal == nil {
-		config.DialExternal = externalDialer(config.Permits)
+		config.DialExternal = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 	}
 	p := &Proxy{config: config, mirrors: make(chan struct{}, maxMirrors), hashing: make(chan struct{}, 1)}
 	if err := p.SetSettings(config.Settings); err != nil {
@@ -103,7 +96,7 @@ func New(config Config) (*Proxy, error) {
 	p.endpoints.config = &p.config
 	p.tlsConfig = &tls.Config{GetConfigForClient: p.configForClient}
 	p.table.Store(&table{unmatched: new(routeStats)})
-	p.clients = newClients(p.serveHTTP, config.Log)
+	p.clients = newClients(config.Log)
 	return p, nil
 }
 

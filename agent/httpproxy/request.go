@@ -7,12 +7,14 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 	"github.com/holt-project/holt/internal/routing"
 )
 
@@ -27,7 +29,8 @@ type request struct {
 	proxy    *Proxy
 	settings *settings
 	conn     *clientConn
-	w        http.ResponseWriter
+	ctx      context.Context // ends when the client leaves
+	w        httpserver.Writer
 	in       *http.Request
 	start    time.Time
 
@@ -45,24 +48,28 @@ type request struct {
 	endpoint *endpoint
 	session  string // the new value of a sticky session
 
+	header       http.Header // what the proxy adds to the answer; may be nil
 	status       int
 	sent         int64
 	backendStart time.Time
-	aborted      bool // the answer broke off
 }
 
 var requests = sync.Pool{New: func() any { return new(request) }}
 
-func (p *Proxy) serveHTTP(w http.ResponseWriter, in *http.Request) {
+func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Writer, in *http.Request) {
 	r := requests.Get().(*request)
-	r.proxy, r.settings, r.conn, r.w, r.in, r.start = p, p.settings.Load(), in.Context().Value(connKey{}).(*clientConn), w, in, time.Now()
+	r.proxy, r.settings, r.conn, r.ctx, r.w, r.in, r.start = p, p.settings.Load(), c, ctx, w, in, time.Now()
 	if in.ContentLength != 0 {
-		r.out.body = &requestBody{length: in.ContentLength, source: in.Body, control: http.NewResponseController(w), patience: stallTimeout}
+		r.out.body = &requestBody{length: in.ContentLength, source: in.Body.(httpserver.Body), patience: httpserver.StallTimeout}
 	}
 	t := p.table.Load()
 	stats := t.unmatched
+	inFlight := p.inFlight.Add(1)
+	defer p.inFlight.Add(-1)
 	if !r.parse() {
 		r.refuse(http.StatusBadRequest, "The method, host or path is not valid.")
+	} else if inFlight > p.clients.maxRequests {
+		r.refuse(http.StatusServiceUnavailable, "The node has too many requests. Try again.")
 	} else if r.findRoute(t) {
 		stats = r.route.stats
 		r.serveRule(r.route.rule)
@@ -73,16 +80,12 @@ func (p *Proxy) serveHTTP(w http.ResponseWriter, in *http.Request) {
 	if r.settings.AccessLog != nil && (r.route == nil || !r.route.rule.spec.NoAccessLog) {
 		p.accessLog.add(r.settings.AccessLog, r.settings.formatLog(newLogEntry(r, end)))
 	}
-	aborted := r.aborted
 	clear(r.out.header)
 	*r = request{out: outbound{header: r.out.header[:0]}}
 	requests.Put(r)
-	if aborted {
-		panic(http.ErrAbortHandler)
-	}
 }
 
-// parse checks the parts that net/http lets through, above all for HTTP/2, and prepares the request to the backend.
+// parse checks the method, host and target, and prepares the request to the backend.
 func (r *request) parse() bool {
 	in, out := r.in, &r.out
 	if in.ProtoMajor == 1 && in.ProtoMinor > 0 && out.body == nil && httpguts.HeaderValuesContainsToken(in.Header["Connection"], "upgrade") {
@@ -93,7 +96,10 @@ func (r *request) parse() bool {
 		}
 	}
 	out.wantsTrailers = httpguts.HeaderValuesContainsToken(in.Header["Te"], "trailers")
-	out.hops = len(first(in.Header, hopsHeader))
+	if text := first(in.Header, hopsHeader); text != "" {
+		hops, _ := strconv.ParseUint(text, 10, 8)
+		out.hops = int(hops)
+	}
 	removeConnectionOptions(in.Header)
 	r.origin = originOf(in, r.conn, r.settings.TrustedProxies)
 	if in.URL.RawQuery != "" || in.URL.ForceQuery {
@@ -128,7 +134,7 @@ func (r *request) findRoute(t *table) bool {
 		outdated := l.protocol != r.conn.protocol || !satisfies(r.conn.clientAuth, l.clientAuth)
 		if outdated || r.conn.secure && r.host != r.conn.serverName && l != port.listener(r.conn.serverName) {
 			if outdated {
-				r.w.Header().Set("Connection", "close")
+				r.ownHeader().Set("Connection", "close")
 			}
 			r.refuse(http.StatusMisdirectedRequest, "This host needs a connection of its own.")
 			return false
@@ -151,7 +157,7 @@ func (r *request) serveRule(rule *rule) {
 		r.refuse(http.StatusInternalServerError, "The route has an invalid setting.")
 		return
 	}
-	spec, ctx := rule.spec, r.in.Context()
+	spec, ctx := rule.spec, r.ctx
 	if spec.Timeouts.Request > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, spec.Timeouts.Request)
@@ -164,7 +170,7 @@ func (r *request) serveRule(rule *rule) {
 	copyRequestHeaders(r)
 	switch {
 	case r.out.hops >= maxHops:
-		r.writeText(http.StatusLoopDetected, "An external name of the route leads back to the route.\n")
+		r.writeText(http.StatusLoopDetected, "A backend of the route leads back to the route.\n")
 	case !admits(spec, r.origin.addr):
 		r.refuse(http.StatusForbidden, "This address may not use the site.")
 	case spec.RedirectToHTTPS && r.origin.scheme != "https":
@@ -232,8 +238,8 @@ func (r *request) fail(err error) {
 		r.refuse(http.StatusRequestEntityTooLarge, "The body is larger than the route allows.")
 	case isTimeout(body.err()):
 		r.refuse(http.StatusRequestTimeout, "The body came too slowly.")
-	case r.in.Context().Err() != nil:
-		r.status, r.aborted = statusClientClosed, true
+	case r.ctx.Err() != nil:
+		r.status = statusClientClosed
 	case body.broken():
 		r.refuse(http.StatusBadRequest, "The body is malformed.")
 	default:

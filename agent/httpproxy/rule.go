@@ -30,10 +30,11 @@ type rule struct {
 }
 
 type backend struct {
-	spec    *routing.Backend
-	filters *filters
-	tls     *tls.Config
-	tlsID   string // equal for backends that may share connections
+	spec     *routing.Backend
+	filters  *filters
+	tls      *tls.Config
+	external string // "name:port", which is dialled instead of the endpoints
+	tlsID    string // equal for backends that may share connections
 }
 
 // ruleCompiler remembers the first invalid setting of a rule.

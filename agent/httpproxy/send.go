@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -33,23 +32,20 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 	if b.spec.Invalid {
 		return nil, nil, errInvalidBackend
 	}
-	if b.spec.External != "" {
-		o.set(hopsHeader, strings.Repeat("x", o.hops+1))
-	}
 	if e == nil {
-		if e = s.pick(b.spec, nil); e == nil {
+		if e = s.pick(b, nil); e == nil {
 			return nil, nil, errNoEndpoints
 		}
 	}
 	var tried []*endpoint
 	for retries := 0; ; {
 		answer, err := e.attempt(ctx, b, o)
-		if err == nil && (o.retry == nil || !slices.Contains(o.retry.Codes, answer.StatusCode)) ||
+		if err == nil && (o.retry == nil || answer.StatusCode == http.StatusLoopDetected || !slices.Contains(o.retry.Codes, answer.StatusCode)) ||
 			ctx.Err() != nil || o.body.broken() || !o.body.replayable() {
 			return answer, e, err
 		}
 		tried = append(tried, e)
-		next := s.pick(b.spec, tried)
+		next := s.pick(b, tried)
 		if _, unsent := errors.AsType[connectError](err); unsent && next != nil && len(tried) < maxTries {
 			e = next
 			continue
@@ -59,7 +55,7 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 		if o.retry != nil {
 			allowed, backoff = min(o.retry.Attempts, maxRetries), o.retry.Backoff
 			if next == nil {
-				next = s.pick(b.spec, nil)
+				next = s.pick(b, nil)
 			}
 		} else if o.idempotent() && !isTimeout(err) {
 			allowed = defaultRetries

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 	"github.com/holt-project/holt/internal/routing"
 )
 
@@ -145,13 +146,13 @@ func (p requestPath) rewrite(spec *routing.PathRewrite, m *matcher, query string
 		path = "/" + path
 	}
 	decoded, err := url.PathUnescape(path)
-	return path + query, err == nil && !hasDotSegment(decoded) && len(path)+len(query) <= maxHeaderBytes
+	return path + query, err == nil && !hasDotSegment(decoded) && len(path)+len(query) <= httpserver.MaxHeaderBytes
 }
 
 func (p requestPath) expandGroups(template string, groups []int, inQuery bool) string {
 	var out []byte
 	template = escapePath(template)
-	for i := 0; i < len(template) && len(out) <= maxHeaderBytes; i++ {
+	for i := 0; i < len(template) && len(out) <= httpserver.MaxHeaderBytes; i++ {
 		if template[i] != '$' || i+1 == len(template) || template[i+1] < '1' || template[i+1] > '9' {
 			out = append(out, template[i])
 			continue

@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/holt-project/holt/agent/httpproxy/httpserver"
 )
 
 // tunnelIdleTimeout ends silent WebSockets and TLS streams of rules without a read timeout.
@@ -29,7 +31,7 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 	var tried []*endpoint
 	err := errNoEndpoints
 	for len(tried) < maxTries {
-		e := p.endpoints.pick(b.spec, tried)
+		e := p.endpoints.pick(b, tried)
 		if e == nil {
 			break
 		}
@@ -78,7 +80,7 @@ func tunnel(ctx context.Context, client, backend tunnelEnd, idle time.Duration) 
 				err = cmp.Or(writeErr, err)
 			}
 			if err != nil {
-				if err != io.EOF || closeWrite(to.conn) != nil {
+				if err != io.EOF || httpserver.CloseWrite(to.conn) != nil {
 					cut()
 				}
 				return total
@@ -92,11 +94,4 @@ func tunnel(ctx context.Context, client, backend tunnelEnd, idle time.Duration) 
 	defer upload.Wait()
 	upload.Go(func() { relay(backend, client) })
 	return relay(client, backend)
-}
-
-func closeWrite(conn net.Conn) error {
-	if half, ok := conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return conn.Close()
 }

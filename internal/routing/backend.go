@@ -14,8 +14,6 @@ type Backend struct {
 	HTTP2     bool  // for gRPC and h2c; with TLS it is h2
 	TLS       *BackendTLS
 	Filters   Filters // applied after the rule's filters
-	// External is "name:port" of a Service of the type ExternalName. If it is set, Endpoints serves only as a label.
-	External string
 }
 
 // BackendTLS encrypts the connections to a backend.

@@ -27,8 +27,8 @@ const (
 // these, the most specific Hostname gets the request, and the other listeners are not tried. With TLS the server name
 // selects the listener, and a request whose Host belongs to another listener gets 421.
 //
-// Listeners of the same address, port, name and protocol are merged in their order. For the rest of their settings, and
-// between different protocols, the first listener wins.
+// Listeners of the same address, port, name and protocol are merged in their order. A later listener with another
+// protocol, or with a ClientAuth that the first one lacks, is not served.
 type Listener struct {
 	Address  netip.Addr // the zero value is every address
 	Port     uint16

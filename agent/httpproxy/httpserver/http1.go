@@ -1,0 +1,261 @@
+package httpserver
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+)
+
+// watchAfter is how long a request runs before a goroutine watches for the client's leaving. Most requests end sooner.
+const watchAfter = 250 * time.Millisecond
+
+var errHeadTooLarge = errors.New("the request's headers are too large")
+
+type http1Conn struct {
+	server *Server
+	conn   net.Conn
+	reader *bufio.Reader
+	leave  context.CancelFunc
+
+	inHead  bool
+	head    []byte // what the parser got while inHead was set
+	headDue time.Time
+	headErr error
+
+	watchTimer *time.Timer
+	watcher    sync.WaitGroup
+	bodyEnded  atomic.Bool
+
+	mu           sync.Mutex
+	idle         bool
+	mayWatch     bool
+	owesContinue bool
+}
+
+func serveHTTP1(s *Server, conn net.Conn, mayBeHTTP2 bool, handler Handler) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	c := &http1Conn{server: s, conn: conn, leave: cancel}
+	c.reader = bufio.NewReader(c)
+	c.watchTimer = time.AfterFunc(time.Hour, c.watch)
+	c.watchTimer.Stop()
+	defer context.AfterFunc(s.closing, c.interruptIdle)()
+	if !c.awaitRequest(HeaderTimeout) {
+		return
+	}
+	if start, _ := c.reader.Peek(4); mayBeHTTP2 && string(start) == "PRI " {
+		serveHTTP2(s, conn, c.reader, handler)
+		return
+	}
+	w := new(http1Writer)
+	for more := true; more; more = ctx.Err() == nil && c.awaitRequest(idleTimeout) {
+		r, status := c.readRequest()
+		if r == nil {
+			*w = http1Writer{conn: c, closes: true}
+			w.WriteHead(status, http.Header{"Content-Type": {"text/plain"}})
+			fmt.Fprintln(w, status, http.StatusText(status))
+			w.End(nil)
+			c.linger()
+			return
+		}
+		*w = http1Writer{conn: c, method: r.Method, modern: r.ProtoMinor > 0, closes: r.Close}
+		if c.bodyEnded.Store(false); r.ContentLength == 0 {
+			c.endBody()
+		} else {
+			c.owesContinue = w.modern && expectsContinue(r.Header)
+			conn.SetReadDeadline(time.Time{})
+			r.Body = &http1Body{conn: c, body: r.Body}
+		}
+		handler(ctx, w, r)
+		c.stopWatching()
+		if !w.ended || w.closes {
+			if w.ended && (!r.Close || !c.bodyEnded.Load()) {
+				c.linger()
+			}
+			return
+		}
+	}
+}
+
+// awaitRequest reports whether the first byte of a request has come.
+func (c *http1Conn) awaitRequest(timeout time.Duration) bool {
+	c.conn.SetReadDeadline(time.Now().Add(timeout))
+	c.setIdle(true)
+	defer c.setIdle(false)
+	if c.server.closing.Err() != nil {
+		return false
+	}
+	for range 5 { // old clients send an empty line after a body
+		next, err := c.reader.Peek(1)
+		if err != nil || next[0] != '\r' && next[0] != '\n' {
+			return err == nil
+		}
+		c.reader.Discard(1)
+	}
+	return false
+}
+
+func (c *http1Conn) setIdle(idle bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle = idle
+}
+
+func (c *http1Conn) interruptIdle() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.idle {
+		c.conn.SetReadDeadline(time.Unix(1, 0))
+	}
+}
+
+// Read bounds and records a request's head.
+func (c *http1Conn) Read(p []byte) (n int, err error) {
+	if !c.inHead {
+		return c.conn.Read(p)
+	}
+	if c.headDue.IsZero() {
+		c.headDue = time.Now().Add(HeaderTimeout)
+		c.conn.SetReadDeadline(c.headDue)
+	}
+	if err = errHeadTooLarge; len(c.head) < MaxHeaderBytes {
+		n, err = c.conn.Read(p)
+	}
+	c.head, c.headErr = append(c.head, p[:n]...), err
+	return n, err
+}
+
+// readRequest returns a request, or the status that refuses it.
+func (c *http1Conn) readRequest() (*http.Request, int) {
+	buffered, _ := c.reader.Peek(c.reader.Buffered())
+	c.inHead, c.head, c.headDue = true, append(c.head[:0], buffered...), time.Time{}
+	r, err := http.ReadRequest(c.reader)
+	head := c.head[:len(c.head)-c.reader.Buffered()]
+	if c.inHead = false; len(c.head) > c.reader.Size() {
+		c.head = nil
+	}
+	switch {
+	case c.headErr == errHeadTooLarge:
+		return nil, http.StatusRequestHeaderFieldsTooLarge
+	case errors.Is(c.headErr, os.ErrDeadlineExceeded):
+		return nil, http.StatusRequestTimeout
+	case err == nil && r.ProtoMajor != 1:
+		return nil, http.StatusHTTPVersionNotSupported
+	case err != nil || !unambiguous(head, r):
+		return nil, http.StatusBadRequest
+	}
+	return r, 0
+}
+
+// unambiguous refuses what net/http repairs, because a load balancer in front may have repaired it differently: bare line
+// feeds, folded lines, spaces in names, and two statements of the body's length.
+func unambiguous(head []byte, r *http.Request) bool {
+	var lengths, encodings int
+	for line := range bytes.Lines(head) {
+		if !bytes.HasSuffix(line, []byte("\r\n")) || line[0] == ' ' || line[0] == '\t' {
+			return false
+		}
+		has := func(name string) bool {
+			return len(line) > len(name) && bytes.EqualFold(line[:len(name)], []byte(name))
+		}
+		if has("content-length:") {
+			lengths++
+		} else if has("transfer-encoding:") {
+			encodings++
+		}
+	}
+	for name := range r.Header {
+		if !httpguts.ValidHeaderFieldName(name) {
+			return false
+		}
+	}
+	if r.ProtoMinor == 0 {
+		return lengths <= 1 && encodings == 0
+	}
+	return lengths+encodings <= 1 && r.Host != ""
+}
+
+// endBody notes that the request is read, so the watcher may use the reader.
+func (c *http1Conn) endBody() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mayWatch = true
+	c.watcher.Add(1)
+	c.watchTimer.Reset(watchAfter)
+	c.bodyEnded.Store(true)
+}
+
+func (c *http1Conn) watch() {
+	defer c.watcher.Done()
+	c.mu.Lock()
+	wanted := c.mayWatch
+	c.conn.SetReadDeadline(time.Time{})
+	c.mu.Unlock()
+	if wanted {
+		if _, err := c.reader.Peek(1); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			c.leave()
+		}
+	}
+}
+
+func (c *http1Conn) stopWatching() {
+	c.mu.Lock()
+	if c.watchTimer.Stop() {
+		c.watcher.Done()
+	} else if c.mayWatch {
+		c.conn.SetReadDeadline(time.Unix(1, 0))
+	}
+	c.mayWatch = false
+	c.mu.Unlock()
+	c.watcher.Wait()
+}
+
+// settleContinue sends "100 Continue" if the client waits for it and the body is wanted. Later calls do nothing.
+func (c *http1Conn) settleContinue(wanted bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.owesContinue && wanted {
+		var out output
+		out.open().WriteString("HTTP/1.1 100 Continue\r\n\r\n")
+		if out.sendTo(c.conn) != nil {
+			c.conn.Close()
+		}
+	}
+	c.owesContinue = false
+}
+
+func (c *http1Conn) linger() {
+	CloseWrite(c.conn)
+	c.conn.SetReadDeadline(time.Now().Add(lingerTimeout))
+	io.Copy(io.Discard, c.conn)
+}
+
+type http1Body struct {
+	conn *http1Conn
+	body io.Reader
+	err  error // is final: after a broken body net/http would report a plain end
+}
+
+func (b *http1Body) Read(p []byte) (n int, err error) {
+	if b.err == nil {
+		b.conn.settleContinue(true)
+		if n, b.err = b.body.Read(p); b.err == io.EOF {
+			b.conn.endBody()
+		}
+	}
+	return n, b.err
+}
+
+func (b *http1Body) SetReadDeadline(t time.Time) error { return b.conn.conn.SetReadDeadline(t) }
+func (b *http1Body) Close() error                      { return nil }

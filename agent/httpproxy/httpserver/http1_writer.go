@@ -1,0 +1,114 @@
+package httpserver
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"time"
+)
+
+// flushAt is the amount of output that is sent without waiting for Flush.
+const flushAt = 64 << 10
+
+type http1Writer struct {
+	conn   *http1Conn
+	method string
+	modern bool // the client speaks HTTP/1.1, not HTTP/1.0
+
+	out              output
+	hasBody, chunked bool
+	remaining        int64 // -1 without a length
+	closes           bool
+	ended            bool // the whole answer is sent
+	err              error
+}
+
+func (w *http1Writer) line(parts ...string) {
+	b := w.out.open()
+	for _, part := range parts {
+		b.WriteString(part)
+	}
+	b.WriteString("\r\n")
+}
+
+func (w *http1Writer) field(name, value string) {
+	if name != "Content-Length" {
+		w.line(name, ": ", value)
+	}
+}
+
+func (w *http1Writer) WriteHead(status int, header http.Header) {
+	w.conn.settleContinue(false)
+	w.line("HTTP/1.1 ", strconv.Itoa(status), " ", http.StatusText(status))
+	eachField(header, w.field)
+	if _, set := header["Date"]; !set {
+		w.field("Date", date())
+	}
+	w.hasBody, w.remaining = HasBody(w.method, status), -1
+	if values := header["Content-Length"]; len(values) == 1 && status != http.StatusNoContent {
+		if length, err := strconv.ParseUint(values[0], 10, 63); err == nil {
+			w.line("Content-Length: ", values[0])
+			w.remaining = int64(length)
+		}
+	}
+	unknownLength := w.hasBody && w.remaining < 0
+	if w.chunked = unknownLength && w.modern; w.chunked {
+		w.line("Transfer-Encoding: chunked")
+	}
+	// The rest of an unread body must never be taken for a request.
+	w.closes = w.closes || !w.conn.bodyEnded.Load() || unknownLength && !w.modern || asksToClose(header) || w.conn.server.draining.Err() != nil
+	if w.closes {
+		w.line("Connection: close")
+	} else if !w.modern {
+		w.line("Connection: keep-alive")
+	}
+	w.line()
+}
+
+func (w *http1Writer) Write(p []byte) (int, error) {
+	switch {
+	case w.err != nil || len(p) == 0 || !w.hasBody:
+		return len(p), w.err
+	case w.chunked:
+		w.line(strconv.FormatInt(int64(len(p)), 16))
+	case w.remaining >= int64(len(p)):
+		w.remaining -= int64(len(p))
+	case w.remaining >= 0:
+		w.err = http.ErrContentLength
+		return 0, w.err
+	}
+	if w.out.Write(p); w.chunked {
+		w.line()
+	}
+	if w.out.len() >= flushAt {
+		return len(p), w.Flush()
+	}
+	return len(p), nil
+}
+
+func (w *http1Writer) Flush() error {
+	if w.err == nil {
+		w.err = w.out.sendTo(w.conn.conn)
+	}
+	return w.err
+}
+
+func (w *http1Writer) End(trailer http.Header) {
+	if w.chunked {
+		w.line("0")
+		eachField(trailer, w.field)
+		w.line()
+	}
+	w.ended = w.Flush() == nil && (!w.hasBody || w.remaining <= 0)
+}
+
+func (w *http1Writer) Upgrade(protocol string, header http.Header) (net.Conn, io.Reader, error) {
+	w.conn.stopWatching()
+	w.line("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ", protocol)
+	eachField(header, w.field)
+	w.line()
+	err := w.Flush()
+	w.conn.conn.SetDeadline(time.Time{})
+	return w.conn.conn, w.conn.reader, err
+}

@@ -1,0 +1,224 @@
+package httpserver
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/textproto"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"golang.org/x/net/http2"
+)
+
+const (
+	errProtocol    = http2.ConnectionError(http2.ErrCodeProtocol)
+	errFlowControl = http2.ConnectionError(http2.ErrCodeFlowControl)
+)
+
+// receive handles a frame, or the parser's error for it. An error that it returns ends the connection.
+func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, err error) error {
+	for c.out.len() > 4*flushAt && !c.closed { // a client that does not read gets no more replies
+		c.flush()
+		c.room.Wait()
+	}
+	if c.closed {
+		return http2.ConnectionError(http2.ErrCodeNo)
+	}
+	id, opens := head.StreamID, false
+	switch head.Type {
+	case http2.FrameHeaders:
+		if id%2 == 0 {
+			return errProtocol
+		}
+		opens, c.lastID = id > c.lastID, max(id, c.lastID)
+	case http2.FrameData, http2.FrameRSTStream, http2.FrameWindowUpdate:
+		if id > c.lastID || id != 0 && id%2 == 0 {
+			return errProtocol
+		}
+	}
+	if err != nil {
+		malformed, ok := errors.AsType[http2.StreamError](err)
+		if !ok {
+			return err
+		}
+		if head.Type == http2.FrameHeaders && malformed.Cause == nil {
+			return errProtocol // the block was not decoded, so the compression's state is lost
+		}
+		return c.refuse(id, malformed.Code)
+	}
+	s := c.streams[id]
+	switch f := frame.(type) {
+	case *http2.MetaHeadersFrame:
+		if opens {
+			return c.open(f)
+		}
+		if s != nil { // trailers, which are dropped
+			if !f.StreamEnded() || len(f.PseudoFields()) > 0 {
+				return c.refuse(id, http2.ErrCodeProtocol)
+			}
+			return s.receive(nil, true)
+		}
+	case *http2.DataFrame:
+		return c.receiveData(s, f)
+	case *http2.WindowUpdateFrame:
+		return c.receiveWindow(s, f)
+	case *http2.SettingsFrame:
+		if !f.IsAck() {
+			if err := f.ForeachSetting(c.applySetting); err != nil {
+				return err
+			}
+			c.framer.WriteSettingsAck()
+		}
+	case *http2.PingFrame:
+		if !f.IsAck() {
+			c.framer.WritePing(true, f.Data)
+		}
+	case *http2.RSTStreamFrame:
+		if s != nil {
+			s.close()
+		}
+	case *http2.GoAwayFrame:
+		c.goAway()
+	case *http2.PushPromiseFrame:
+		return errProtocol
+	}
+	return c.credit.spend()
+}
+
+// refuse resets a stream for a client's fault. It costs as much as the client's own reset.
+func (c *http2Conn) refuse(id uint32, code http2.ErrCode) error {
+	c.framer.WriteRSTStream(id, code)
+	if s := c.streams[id]; s != nil {
+		s.close()
+	}
+	return c.credit.spend()
+}
+
+func (c *http2Conn) receiveData(s *stream, f *http2.DataFrame) error {
+	size := int(f.Length)
+	if c.inflow.taken += size; c.inflow.taken > connWindow {
+		return errFlowControl
+	}
+	if len(f.Data()) == 0 && (s == nil || !f.StreamEnded()) {
+		if err := c.credit.spend(); err != nil {
+			return err
+		}
+	}
+	if s == nil { // the frame was on its way when the stream was reset
+		c.refund(0, &c.inflow, size)
+		return nil
+	}
+	if s.inflow.taken += size; s.inflow.taken > streamWindow {
+		return errFlowControl
+	}
+	s.consumed(size - len(f.Data())) // the padding
+	return s.receive(f.Data(), f.StreamEnded())
+}
+
+func (c *http2Conn) receiveWindow(s *stream, f *http2.WindowUpdateFrame) error {
+	if f.StreamID == 0 {
+		if c.sendWindow += int64(f.Increment); c.sendWindow > maxWindow {
+			return errFlowControl
+		}
+	} else if s != nil {
+		if s.sendWindow += int64(f.Increment); s.sendWindow > maxWindow {
+			return c.refuse(s.id, http2.ErrCodeFlowControl)
+		}
+	}
+	c.room.Broadcast()
+	if f.Increment < frameSize/16 || f.StreamID != 0 && s == nil {
+		return c.credit.spend()
+	}
+	return nil
+}
+
+func (c *http2Conn) applySetting(setting http2.Setting) error {
+	if err := setting.Valid(); err != nil {
+		return err
+	}
+	switch setting.ID {
+	case http2.SettingHeaderTableSize:
+		c.encoder.SetMaxDynamicTableSize(setting.Val)
+	case http2.SettingInitialWindowSize:
+		for _, s := range c.streams {
+			if s.sendWindow += int64(setting.Val) - c.newSendWindow; s.sendWindow > maxWindow {
+				return errFlowControl
+			}
+		}
+		c.newSendWindow = int64(setting.Val)
+		c.room.Broadcast()
+	}
+	return c.credit.spend()
+}
+
+func (c *http2Conn) open(f *http2.MetaHeadersFrame) error {
+	if c.goingAway || len(c.streams) >= maxStreams || c.handlers >= maxHandlers {
+		return c.refuse(f.StreamID, http2.ErrCodeRefusedStream)
+	}
+	s := &stream{conn: c, id: f.StreamID, handler: c.handler, sendWindow: c.newSendWindow, bodyEnded: f.StreamEnded(), expected: -1}
+	if f.Truncated {
+		s.handler = refuseLargeHead
+	} else if !s.parseRequest(f) {
+		return c.refuse(s.id, http2.ErrCodeProtocol)
+	}
+	s.readable.L = &c.mu
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	c.streams[s.id] = s
+	c.handlers++
+	c.server.start(s)
+	return nil
+}
+
+func refuseLargeHead(_ context.Context, w Writer, _ *http.Request) {
+	w.WriteHead(http.StatusRequestHeaderFieldsTooLarge, nil)
+	w.End(nil)
+}
+
+// parseRequest reports whether the headers are well-formed by RFC 9113, section 8.
+func (s *stream) parseRequest(f *http2.MetaHeadersFrame) bool {
+	fields := f.RegularFields()
+	h, values := make(http.Header, len(fields)), make([]string, len(fields))
+	for i, field := range fields {
+		name, common := s.conn.server.canonical[field.Name]
+		if !common {
+			name = http.CanonicalHeaderKey(field.Name)
+		}
+		if connectionSpecific(name) || name == "Te" && !strings.EqualFold(field.Value, "trailers") {
+			return false
+		}
+		if values[i] = textproto.TrimString(field.Value); h[name] == nil {
+			h[name] = values[i : i+1 : i+1]
+		} else {
+			h[name] = append(h[name], values[i])
+		}
+	}
+	if cookies := h["Cookie"]; len(cookies) > 1 {
+		h.Set("Cookie", strings.Join(cookies, "; "))
+	}
+	r := &s.request
+	r.Proto, r.ProtoMajor, r.Header, r.Body = "HTTP/2.0", 2, h, s
+	r.Method, r.Host, r.RequestURI = f.PseudoValue("method"), f.PseudoValue("authority"), f.PseudoValue("path")
+	if hosts := h["Host"]; hosts != nil {
+		if len(hosts) > 1 || r.Host != "" && !strings.EqualFold(r.Host, hosts[0]) {
+			return false
+		}
+		r.Host = hosts[0]
+		delete(h, "Host")
+	}
+	if lengths := h["Content-Length"]; lengths != nil {
+		length, err := strconv.ParseUint(lengths[0], 10, 63)
+		if err != nil || len(lengths) > 1 || s.bodyEnded && length > 0 {
+			return false
+		}
+		s.expected = int64(length)
+	}
+	if !s.bodyEnded {
+		r.ContentLength, s.owesContinue = s.expected, expectsContinue(h)
+	}
+	var err error
+	r.URL, err = url.ParseRequestURI(r.RequestURI)
+	scheme := f.PseudoValue("scheme")
+	return err == nil && r.URL.Scheme == "" && r.Method != "" && r.Host != "" && (scheme == "https" || scheme == "http") && f.PseudoValue("protocol") == ""
+}
