@@ -204,6 +204,15 @@ vm: build images kubectl test-packages
 bench: build images kubectl
 	$(call install,runc)
 	go run ./e2e/bench
+	$(MAKE) bench-dns
+
+.PHONY: coredns bench-dns
+coredns:
+	nice -n 5 go -C e2e/coredns build -ldflags '-s -w' -o $(CURDIR)/bin/coredns ./kubernetes
+
+bench-dns: build images kubectl coredns
+	$(call install,dnsperf)
+	go run ./e2e/bench/dns
 
 bench-peers: build peers
 	go run ./e2e/bench/peers $(BENCH)
