@@ -156,3 +156,38 @@ func TestIncompleteTrafficIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestIPv6HasItsOwnRules(t *testing.T) {
+	ipv6 := firewall.Traffic{
+		Name: "test6", Interface: "pod*", Sources: netip.MustParsePrefix("fd00:42::/48"), Local: netip.MustParsePrefix("fd00:43::/112"), Mark: 1,
+	}
+	for command, rules := range map[string]string{
+		"ip6tables -I":        "ip6tables-nft -A FORWARD -s fd00:41::/48 -j ACCEPT; ip6tables-nft -A FORWARD -j REJECT",
+		"ip6tables-legacy -I": "I=ip6tables-legacy; $I -N last; $I -A last -j DROP; $I -A INPUT -p tcp -j ACCEPT; $I -A INPUT -g last",
+		"ip6 saddr":           "nft 'table inet own { chain i { type filter hook input priority 0; ip saddr 10.0.0.0/8 accept; drop; }; }'",
+	} {
+		t.Run(command, func(t *testing.T) {
+			if _, err := os.Stat("/proc/net/ip6_tables_names"); err != nil && strings.Contains(command, "legacy") {
+				t.Skip("the kernel has not loaded ip6_tables")
+			}
+			m := newMachine(t, rules)
+			m.allow(t, traffic, 0, 0)
+			got := m.allow(t, ipv6, 0, 1).Blocked[0].Command
+			if !strings.Contains(got, command) {
+				t.Fatalf("got %q", got)
+			}
+			m.Shell(t, strings.ReplaceAll(got, "ip6tables ", "ip6tables-nft "))
+			m.allow(t, ipv6, 0, 0)
+		})
+	}
+	m := newMachine(t, "nft 'table inet own { chain i { type filter hook input priority 0; policy drop; }; }'; ip6tables-nft -P FORWARD DROP")
+	m.allow(t, traffic, 1, 0)
+	m.allow(t, ipv6, 2, 0)
+	m.allow(t, traffic, 0, 0)
+	if err := m.Do(func() error { return firewall.Remove(ipv6.Name) }); err != nil {
+		t.Fatal(err)
+	}
+	if left := m.Shell(t, "nft list ruleset"); strings.Contains(left, "test6") || !strings.Contains(left, "holt test:") {
+		t.Errorf("after Remove:\n%s", left)
+	}
+}
