@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -31,6 +32,14 @@ func pack(ctx context.Context, suite string) (string, error) {
 	folder := filepath.Join(suite, "images")
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return "", err
+	}
+	lock, err := os.Open(folder)
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil { // other runs share the folder
+		return "", fmt.Errorf("locking %s: %w", folder, err)
 	}
 	names, err := wanted(ctx, suite)
 	if err != nil {
