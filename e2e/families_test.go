@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -106,7 +108,15 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 		}
 		further := dualstack.ValidPrefixes("10.44.0.0/24", "fd00:44::/112").For(netip.MustParseAddr(own))
 		apply("service/further-"+name, familyServices, name, family, further, further.Addr().Next())
-		for _, host := range []string{net.JoinHostPort(web.PodIPs[i].IP, "8080"), name, "further-" + name} {
+		// Before the node has the range, a packet to it would leave by the default route.
+		must(t, harness.Await(within(t, bound), "the node serves "+further.String(), func(context.Context) error {
+			if routes := n.shell(t, "ip route show table all proto 72"); !strings.Contains(routes, further.String()) {
+				return errors.New(routes)
+			}
+			return nil
+		}))
+		const domain = ".net.svc.cluster.local." // a full name is never asked of an outside server
+		for _, host := range []string{net.JoinHostPort(web.PodIPs[i].IP, "8080"), name + domain, "further-" + name + domain} {
 			n.awaitWget(t, "http://"+host, own) // the answer names the client
 		}
 		port, err := c.NodePort(within(t, bound), "net", name)
@@ -115,10 +125,10 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 			_, err := harness.AwaitAnswers(within(t, bound), nodeURL(localcluster.Host{Address: ip}, port), 1)
 			must(t, err)
 		}
+		n.awaitOutput(t, "pod=web", "get", "--raw", "/api/v1/namespaces/net/services/"+name+":80/proxy/")
 		inClient(own+"\tclient", "cat", "/etc/hosts")
 	}
 	inClient("POD_IPS="+strings.Join(podIPs, ",")+"\n", "env")
 	inClient("HOST_IPS="+strings.Join(hostIPs, ",")+"\n", "env")
 	n.awaitWget(t, "https://kubernetes.default", "unknown authority")
-	n.awaitOutput(t, "pod=web", "get", "--raw", "/api/v1/namespaces/net/pods/web:8080/proxy/")
 }

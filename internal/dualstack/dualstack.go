@@ -116,6 +116,11 @@ func NodeAddrs(n *corev1.Node) Addrs {
 	return addrs
 }
 
+// PodHas reports whether a pod has the address, in either family.
+func PodHas(pod *corev1.Pod, address string) bool {
+	return pod.Status.PodIP == address || slices.Contains(pod.Status.PodIPs, corev1.PodIP{IP: address})
+}
+
 // PodSubnets returns a Node's pod subnets. The result is empty until they are assigned.
 func PodSubnets(n *corev1.Node) Prefixes {
 	if len(n.Spec.PodCIDRs) == 0 {

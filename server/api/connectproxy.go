@@ -16,6 +16,7 @@ import (
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/api/relay"
 )
 
@@ -146,7 +147,7 @@ func readyPod(v fsm.View, namespace string, e *discoveryv1.Endpoint) *corev1.Pod
 		return nil
 	}
 	pod, err := stored[*corev1.Pod](v, fsm.Key{Resource: "pods", Namespace: namespace, Name: ref.Name})
-	if err != nil || len(e.Addresses) == 0 || pod.Status.PodIP != e.Addresses[0] {
+	if err != nil || len(e.Addresses) == 0 || !dualstack.PodHas(pod, e.Addresses[0]) {
 		return nil
 	}
 	return pod

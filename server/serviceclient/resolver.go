@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/api/relay"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -92,7 +93,7 @@ func (r resolver) ready(v fsm.View, slice *discoveryv1.EndpointSlice, port strin
 		if !ok {
 			continue
 		}
-		if pod := o.Value.(*corev1.Pod); pod.Status.PodIP == e.Addresses[0] {
+		if pod := o.Value.(*corev1.Pod); dualstack.PodHas(pod, e.Addresses[0]) {
 			out = append(out, endpoint{address, func(ctx context.Context) (net.Conn, error) { return r.dialPod(ctx, pod, port) }})
 		}
 	}
