@@ -22,6 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/aggregator"
+	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/controllers/servicecidr"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
@@ -57,6 +58,7 @@ type bootstrapper struct {
 	keys    *encryption.Holder
 	// initial holds the new cluster's CA and tokens until they are stored. initialFile is their source, for errors.
 	initial      *atomic.Pointer[initialCluster]
+	sites        bool
 	initialFile  string
 	serviceCIDRs dualstack.Prefixes
 	serviceIP    netip.Addr // of the API
@@ -64,7 +66,7 @@ type bootstrapper struct {
 }
 
 func newBootstrapper(s *server) *bootstrapper {
-	return &bootstrapper{objects: newSystemObjects(s), keys: s.keys, initial: &s.initial, initialFile: s.cfg.path(bootstrapFile),
+	return &bootstrapper{objects: newSystemObjects(s), keys: s.keys, sites: !s.cfg.NoSites, initial: &s.initial, initialFile: s.cfg.path(bootstrapFile),
 		serviceCIDRs: s.cfg.serviceCIDRs(), serviceIP: s.cfg.serviceAddress(KubernetesAddress), port: int32(s.cfg.Port)}
 }
 
@@ -127,6 +129,9 @@ func (b *bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 		}
 		objs = append(objs, membership.Cluster{Authority: authority, GossipKey: f.GossipKey}.Secret())
 		objs = append(objs, kinds.NewClusterDefaults()...)
+		if b.sites { // before any Ingress, which would look like another controller's
+			objs = append(objs, ingress.NewClass(true))
+		}
 		for _, t := range f.Tokens {
 			objs = append(objs, membership.TokenSecret(t, time.Time{}))
 		}

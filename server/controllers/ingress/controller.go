@@ -123,13 +123,18 @@ func planClass(v fsm.View) (p controllers.Plan) {
 	for o := range v.List(ingress.Resource, "") {
 		alone = alone && ingress.ClassOf(o.Value.(*networkingv1.Ingress)) == ingress.Class
 	}
+	p.Create(ingress.ClassResource, NewClass(alone))
+	return p
+}
+
+// NewClass returns the built-in IngressClass.
+func NewClass(isDefault bool) *networkingv1.IngressClass {
 	class := &networkingv1.IngressClass{ObjectMeta: metav1.ObjectMeta{Name: ingress.Class},
 		Spec: networkingv1.IngressClassSpec{Controller: ingress.Controller}}
-	if alone {
+	if isDefault {
 		class.Annotations = map[string]string{networkingv1.AnnotationIsDefaultIngressClass: "true"}
 	}
-	p.Create(ingress.ClassResource, class)
-	return p
+	return class
 }
 
 func (m *memory) planStatus(v fsm.View) (p controllers.Plan) {
