@@ -47,8 +47,9 @@ func (r *Result) addHost(name string, sites []*site) {
 	case guard != nil:
 		named.Protocol, named.ClientAuth, named.Hosts = routing.HTTPS, guard.clientAuth, []routing.Host{host}
 		r.Named = append(r.Named, named)
+		challenges := slices.DeleteFunc(slices.Clone(host.Rules), func(rule *routing.Rule) bool { return !isChallenge(rule) })
 		// The status is for a trusted proxy that claims HTTPS on the plain port.
-		host.Rules = []*routing.Rule{{Source: guard.template.Source, RedirectToHTTPS: true, Status: http.StatusForbidden}}
+		host.Rules = append(challenges, &routing.Rule{Source: guard.template.Source, RedirectToHTTPS: true, Status: http.StatusForbidden})
 	case passthrough != nil:
 		stream := &routing.Rule{Source: passthrough.Source, Backends: []routing.Backend{{Endpoints: passthrough.Backends[0].Endpoints, Weight: 1}}}
 		named.Protocol, named.Hosts = routing.TLSPassthrough, []routing.Host{{Name: name, Rules: []*routing.Rule{stream}}}
@@ -131,7 +132,7 @@ func certificates(host string, sites []*site) []string {
 	for _, s := range sites {
 		for _, entry := range s.ingress.Spec.TLS {
 			key := s.ingress.Namespace + "/" + entry.SecretName
-			if entry.SecretName != "" && (len(entry.Hosts) == 0 || Covers(entry, host)) && !slices.Contains(keys, key) {
+			if entry.SecretName != "" && (len(entry.Hosts) == 0 || covers(entry, host)) && !slices.Contains(keys, key) {
 				keys = append(keys, key)
 			}
 		}

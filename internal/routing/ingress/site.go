@@ -136,7 +136,7 @@ func (s *site) problem(format string, args ...any) {
 
 // redirected returns the rule with a redirect to HTTPS. The challenges of cert-manager stay on HTTP.
 func redirected(rule *routing.Rule) *routing.Rule {
-	if rule.RedirectToHTTPS || strings.HasPrefix(rule.Match.Path, "/.well-known/acme-challenge/") {
+	if rule.RedirectToHTTPS || isChallenge(rule) {
 		return rule
 	}
 	next := *rule
@@ -144,12 +144,16 @@ func redirected(rule *routing.Rule) *routing.Rule {
 	return &next
 }
 
-// listsHost reports whether the host is under spec.tls.
-func listsHost(in *networkingv1.Ingress, host string) bool {
-	return slices.ContainsFunc(in.Spec.TLS, func(entry networkingv1.IngressTLS) bool { return Covers(entry, host) })
+func isChallenge(rule *routing.Rule) bool {
+	return strings.HasPrefix(rule.Match.Path, "/.well-known/acme-challenge/")
 }
 
-// Covers reports whether an entry of spec.tls names the host or its wildcard.
-func Covers(entry networkingv1.IngressTLS, host string) bool {
+// listsHost reports whether the host is under spec.tls.
+func listsHost(in *networkingv1.Ingress, host string) bool {
+	return slices.ContainsFunc(in.Spec.TLS, func(entry networkingv1.IngressTLS) bool { return covers(entry, host) })
+}
+
+// covers reports whether an entry of spec.tls names the host or its wildcard.
+func covers(entry networkingv1.IngressTLS, host string) bool {
 	return slices.Contains(entry.Hosts, host) || slices.Contains(entry.Hosts, wildcardOf(host))
 }
