@@ -1,0 +1,183 @@
+package e2e
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
+)
+
+// TestSite types the commands of docs/ingress.md, and then changes the site under load.
+func TestSite(t *testing.T) {
+	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
+	api, first, second := c.At(c.Servers()[0].Name), c.Agents()[0], c.Agents()[1]
+	ingresses := networkingv1.SchemeGroupVersion.WithResource("ingresses")
+	await := func(what string, probe func(context.Context) error) {
+		t.Helper()
+		must(t, harness.Await(within(t, bound), what, probe))
+	}
+	awaitStatus := func(want ...string) {
+		t.Helper()
+		await("the status", func(ctx context.Context) error {
+			out, err := c.Kubectl(ctx, "get", "ingress", "site", "-o", "jsonpath={.status.loadBalancer.ingress[*].ip}")
+			if !slices.Equal(strings.Fields(out), slices.Sorted(slices.Values(want))) {
+				return errors.Join(err, fmt.Errorf("it has %q, want %q", out, want))
+			}
+			return nil
+		})
+	}
+	awaitFree := func(node string) {
+		t.Helper()
+		await("a free port", func(ctx context.Context) error {
+			if err := newSiteClient(node).once(ctx, "site.example", ""); !errors.Is(err, syscall.ECONNREFUSED) {
+				return fmt.Errorf("the result is %v", err)
+			}
+			return nil
+		})
+	}
+
+	awaitFree(first.Address)
+	typeSection(t, c, "A first site")
+	awaitStatus(first.Address, second.Address)
+
+	stopFirst, stopSecond := loadSite(t, first.Address), loadSite(t, second.Address)
+	for i := range 5 {
+		host := fmt.Sprintf("v%d.example", i)
+		secret, secrets := ingresstest.Certificate(t, "site-tls", host, "site.example"), corev1.SchemeGroupVersion.WithResource("secrets")
+		if i == 0 {
+			must(t, api.Create(within(t, bound), secrets, secret))
+		} else {
+			must(t, api.Update(within(t, bound), secrets, secret, ""))
+		}
+		patch := fmt.Sprintf(`[{"op":"copy","from":"/spec/rules/0","path":"/spec/rules/1"},{"op":"replace","path":"/spec/rules/1/host","value":%q}]`, host)
+		must(t, api.Patch(within(t, bound), ingresses, "default", "site", "", types.JSONPatchType, []byte(patch), &networkingv1.Ingress{}))
+		for _, node := range c.Agents() {
+			await("the new route", func(ctx context.Context) error { return newSiteClient(node.Address).once(ctx, host, "") })
+		}
+		for _, node := range c.Agents() {
+			must(t, newSiteClient(node.Address).once(within(t, bound), "site.example", host))
+		}
+	}
+	kubectl(t, c, "cordon", first.Name)
+	awaitStatus(second.Address)
+	kubectl(t, c, "uncordon", first.Name)
+	awaitStatus(first.Address, second.Address)
+	stopFirst()
+
+	must(t, c.Local.Stop(within(t, bound), first.Name))
+	awaitStatus(second.Address)
+	must(t, c.Local.Start(within(t, bound), first.Name))
+	awaitStatus(first.Address, second.Address)
+	must(t, newSiteClient(first.Address).once(within(t, bound), "site.example", "v4.example"))
+	stopSecond()
+
+	typeSection(t, c, "Settings")
+	awaitStatus(first.Address)
+	awaitFree(second.Address)
+	kubectl(t, c, "delete", "ingress", "site")
+	awaitFree(first.Address)
+}
+
+// typeSection types the first commands under a heading of docs/ingress.md.
+func typeSection(t *testing.T, c *harness.Cluster, heading string) {
+	t.Helper()
+	dir := t.TempDir()
+	for name, target := range map[string]string{"kubectl": programs.Kubectl, "holt": programs.Holt, "examples": programs.Examples} {
+		must(t, os.Symlink(target, filepath.Join(dir, name)))
+	}
+	must(t, os.WriteFile(filepath.Join(dir, "variables"), fmt.Appendf(nil, "KUBECONFIG='%s' PATH=$PWD:$PATH\n", c.Local.Kubeconfig()), 0o600))
+	page, err := os.ReadFile("../docs/ingress.md")
+	must(t, err)
+	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
+	_, block, _ := strings.Cut(section, "```sh\n")
+	block, _, found := strings.Cut(block, "```")
+	if !found {
+		t.Fatalf("docs/ingress.md has no commands under %q", heading)
+	}
+	for command := range strings.Lines(block) {
+		must(t, harness.Await(within(t, 2*bound), command, func(ctx context.Context) error { return typeCommand(ctx, dir, command) }))
+	}
+}
+
+// siteClient sends all requests to port 443 of one node.
+type siteClient struct {
+	transport *http.Transport
+	dials     atomic.Int32
+}
+
+func newSiteClient(node string) *siteClient {
+	c := &siteClient{}
+	c.transport = &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true,
+		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			c.dials.Add(1)
+			return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(node, "443"))
+		}}
+	return c
+}
+
+// get wants the answer of a pod, and a certificate with the common name unless that is "".
+func (c *siteClient) get(ctx context.Context, host, commonName string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+host+"/", nil)
+	if err != nil {
+		return err
+	}
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if name := resp.TLS.PeerCertificates[0].Subject.CommonName; !strings.HasPrefix(string(body), "pod=") || commonName != "" && name != commonName {
+		return fmt.Errorf("%s with the certificate %q: %s", resp.Status, name, body)
+	}
+	return err
+}
+
+func (c *siteClient) once(ctx context.Context, host, commonName string) error {
+	defer c.transport.CloseIdleConnections()
+	return c.get(ctx, host, commonName)
+}
+
+// loadSite sends requests over one lasting connection and over new connections. Every failure fails the test.
+func loadSite(t *testing.T, node string) (stop func()) {
+	var wg sync.WaitGroup
+	var stopped atomic.Bool
+	wg.Go(func() {
+		lasting := newSiteClient(node)
+		defer lasting.transport.CloseIdleConnections()
+		for ; !stopped.Load(); time.Sleep(5 * time.Millisecond) {
+			ctx, cancel := context.WithTimeout(context.Background(), bound)
+			err := errors.Join(lasting.get(ctx, "site.example", ""), newSiteClient(node).once(ctx, "site.example", ""))
+			cancel()
+			if err != nil || lasting.dials.Load() > 1 {
+				t.Errorf("load on %s: %v; the lasting client dialled %d times", node, err, lasting.dials.Load())
+				return
+			}
+		}
+	})
+	stop = func() {
+		stopped.Store(true)
+		wg.Wait()
+	}
+	t.Cleanup(stop)
+	return stop
+}

@@ -1,0 +1,3 @@
+// Package ingresstest builds Ingresses and TLS Secrets for tests.
+// Only tests import it.
+package ingresstest

@@ -1,0 +1,137 @@
+package ingress
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
+	"github.com/holt-project/holt/server/acmestate"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+)
+
+const listening = `{"ports":[80,443]}`
+
+func node(number int, report string) *corev1.Node {
+	n := ct.Node(fmt.Sprint("n", number), 10, time.Now())
+	n.Annotations = map[string]string{feed.ReportAnnotation: report}
+	n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: fmt.Sprint("192.0.2.", number)}}
+	return n
+}
+
+func nginxClass(isDefault bool) *networkingv1.IngressClass {
+	c := NewClass(isDefault)
+	c.Name, c.Spec.Controller = "nginx", "k8s.io/ingress-nginx"
+	return c
+}
+
+func TestAnotherControllerKeepsItsIngresses(t *testing.T) {
+	for name, classes := range map[string][]fsm.Value{
+		"without classes": nil, "with its class": {nginxClass(false)}, "with two defaults": {nginxClass(true), NewClass(true)},
+	} {
+		c := ct.New(t)
+		c.Create(append(classes, ingresstest.New("i", "default a"))...)
+		c.Put(node(1, listening))
+		ct.EditStatus(c, "i", func(in *networkingv1.Ingress) {
+			in.Status.LoadBalancer.Ingress = []networkingv1.IngressLoadBalancerIngress{{IP: "198.51.100.1"}}
+		})
+		c.Settle(nil, c.Loop(New()))
+		ct.Get[*networkingv1.IngressClass](c, ingress.Class)
+		if _, claimed := oldestClaim(c.Store.View(), 80); claimed || !hasAddresses(ct.Get[*networkingv1.Ingress](c, "i"), []string{"198.51.100.1"}) {
+			t.Errorf("%s: the Ingress or its port is taken", name)
+		}
+	}
+}
+
+func TestStatus(t *testing.T) {
+	c := ct.New(t)
+	loop := c.Loop(New())
+	c.Settle(nil, loop)
+	expect := func(name string, want ...string) {
+		t.Helper()
+		c.Settle(nil, loop)
+		if in := ct.Get[*networkingv1.Ingress](c, name); !hasAddresses(in, want) {
+			t.Errorf("%s has %v, want %v", name, in.Status.LoadBalancer.Ingress, want)
+		}
+	}
+	for i, report := range []string{listening, `{"ports":[80]}`, `{"ports":[80,443],"leaving":true}`, "", "{"} {
+		c.Put(node(i+1, report))
+	}
+	c.Create(ingresstest.New("plain", "default a"), ingresstest.New("secure", "Prefix h/ a", "tls s h", "limit-rps: 1"))
+	expect("plain", "192.0.2.1", "192.0.2.2")
+	expect("secure", "192.0.2.1")
+	ct.Edit(c, "n1", func(n *corev1.Node) { n.Spec.Unschedulable = true })
+	expect("plain", "192.0.2.2")
+	expect("secure", "192.0.2.1", "192.0.2.3") // only leaving nodes are left
+	ct.EditStatus(c, "n3", func(n *corev1.Node) { n.Status.Conditions = nil })
+	expect("secure", "192.0.2.1")
+	ct.Edit(c, "plain", func(in *networkingv1.Ingress) { in.Spec.IngressClassName = ptr.To("nginx") })
+	expect("plain")
+	c.Idle(loop)
+	if events := ct.List[*corev1.Event](c); len(events) != 1 || events[0].Count > 1 || !strings.Contains(events[0].Message, "limit-rps") {
+		t.Errorf("%v", events)
+	}
+
+	loop = c.Loop(NewRemoval())
+	expect("secure")
+	if _, found := ct.Find[*networkingv1.IngressClass](c, ingress.Class); found {
+		t.Error("the class is left")
+	}
+}
+
+// Each step follows the advice of the step before.
+func TestExplain(t *testing.T) {
+	c, now := ct.New(t), time.Now()
+	expect := func(wants ...string) {
+		t.Helper()
+		v := c.Store.View()
+		o, _ := v.Get(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "i"})
+		got := Explain(v, o.Value.(*networkingv1.Ingress), now).Findings
+		if len(got) != len(wants) {
+			t.Fatalf("%v, want %q", got, wants)
+		}
+		for i, want := range wants {
+			if !strings.Contains(got[i].Message, want) {
+				t.Errorf("%v, want %q", got[i], want)
+			}
+		}
+	}
+	annotate := func(annotations map[string]string) {
+		ct.Edit(c, "i", func(in *networkingv1.Ingress) { in.Annotations = annotations })
+	}
+	c.Create(ingresstest.New("i", "Prefix h.example/ a", "tls s h.example", "limit-rps: 1"))
+	expect("has no class")
+	c.Create(NewClass(true))
+	expect("limit-rps", "Service a does not exist", "no ready node", "Secret s does not exist")
+
+	meta := metav1.ObjectMeta{Namespace: "default", Name: "a", Labels: map[string]string{discoveryv1.LabelServiceName: "a"}}
+	c.Create(&corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: "None", Ports: []corev1.ServicePort{{Port: 8080}}}})
+	c.Put(node(1, `{"ports":[80],"blocked":{"443":"another program"}}`))
+	annotate(map[string]string{acmestate.ConditionsAnnotation: `{"s":{"status":"False","message":"the CA refuses"}}`})
+	expect("no TCP port 80", "port 443 is blocked on the node n1: another program", "the CA refuses")
+
+	annotate(nil)
+	ct.Edit(c, "a", func(s *corev1.Service) { s.Spec.Ports[0].Port = 80 })
+	ct.Edit(c, "n1", func(n *corev1.Node) { n.Annotations[feed.ReportAnnotation] = listening })
+	c.Create(ingresstest.Certificate(t, "s", "g.example"))
+	expect("no endpoints", "is not for h.example")
+
+	ct.Edit(c, "s", func(s *corev1.Secret) { s.Data = ingresstest.Certificate(t, "s", "h.example").Data })
+	c.Create(&discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: discoveryv1.AddressTypeIPv4, Ports: []discoveryv1.EndpointPort{{Port: ptr.To[int32](8080)}},
+		Endpoints: []discoveryv1.Endpoint{{Addresses: []string{"10.42.0.1"}, Conditions: discoveryv1.EndpointConditions{Ready: ptr.To(false)}}}})
+	expect("no pod of the Service a is ready")
+	ct.Edit(c, "a", func(s *discoveryv1.EndpointSlice) { s.Endpoints[0].Conditions.Ready = nil })
+	expect()
+	now = now.Add(48 * time.Hour)
+	expect("expired")
+}
