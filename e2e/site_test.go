@@ -9,8 +9,10 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -95,6 +97,49 @@ func TestSite(t *testing.T) {
 	awaitFree(second.Address)
 	kubectl(t, c, "delete", "ingress", "site")
 	awaitFree(first.Address)
+}
+
+// A server keeps the sockets of its agent as systemd does, so no connection is refused while the agent restarts.
+func TestSiteOutlivesItsAgent(t *testing.T) {
+	c := ownCluster(t, harness.Size{Servers: 1, Combined: true})
+	host := c.Servers()[0]
+	must(t, c.API.Create(within(t, bound), networkingv1.SchemeGroupVersion.WithResource("ingresses"),
+		ingresstest.New("site", "default none", "permanent-redirect: /moved")))
+	get := func(ctx context.Context) error {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, nodeURL(host, 80), nil)
+		must(t, err)
+		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusMovedPermanently {
+			return errors.New(resp.Status)
+		}
+		return nil
+	}
+	must(t, harness.Await(within(t, bound), "the site answers", get))
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		child, err := exec.Command("pgrep", "--parent", strconv.Itoa(host.PID), "--full", "agent --token-file").Output()
+		must(t, err)
+		agent, err := strconv.Atoi(strings.TrimSpace(string(child)))
+		must(t, err)
+		must(t, syscall.Kill(agent, signal))
+		must(t, harness.Await(within(t, bound), "the agent has ended", func(context.Context) error {
+			if syscall.Kill(agent, 0) == nil {
+				return errors.New("it runs")
+			}
+			return nil
+		}))
+		must(t, get(within(t, bound)))
+	}
+	kubectl(t, c, "delete", "ingress", "site")
+	must(t, harness.Await(within(t, bound), "the stored socket is closed", func(ctx context.Context) error {
+		if err := get(ctx); !errors.Is(err, syscall.ECONNREFUSED) {
+			return fmt.Errorf("the result is %v", err)
+		}
+		return nil
+	}))
 }
 
 // typeSection types the first commands under a heading of docs/ingress.md.
