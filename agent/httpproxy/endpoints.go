@@ -30,6 +30,7 @@ type endpoints struct {
 
 	mu        sync.Mutex // also serialises changes of services
 	externals map[string]*endpoint
+	retired   map[routing.EndpointsKey]*time.Timer
 }
 
 type service struct {
@@ -58,6 +59,40 @@ func (s *endpoints) newEndpoint(address string, addr netip.AddrPort, key routing
 func (s *endpoints) set(key routing.EndpointsKey, addrs []netip.AddrPort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.setLocked(key, addrs)
+}
+
+// retire removes a key later. A request of an older table may still wait for its authentication or its body.
+func (s *endpoints) retire(key routing.EndpointsKey) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if current := s.services.get(key); current != nil && s.retired[key] == nil {
+		s.retired[key] = time.AfterFunc(sideTimeout, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.services.get(key) == current {
+				s.setLocked(key, nil)
+			}
+		})
+	}
+}
+
+// dropRetired keeps a new table from using retired endpoints.
+func (s *endpoints) dropRetired(used map[routing.EndpointsKey]bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key := range s.retired {
+		if used[key] {
+			s.setLocked(key, nil)
+		}
+	}
+}
+
+func (s *endpoints) setLocked(key routing.EndpointsKey, addrs []netip.AddrPort) {
+	if timer := s.retired[key]; timer != nil {
+		timer.Stop()
+		delete(s.retired, key)
+	}
 	old, next := map[netip.AddrPort]*endpoint{}, new(service)
 	next.turn.Store(rand.Uint32() / 2)
 	if current := s.services.get(key); current != nil {

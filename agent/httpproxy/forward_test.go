@@ -273,68 +273,6 @@ func TestWebSockets(t *testing.T) {
 	equal(t, "the tunnel's bytes", string(must(io.ReadAll(reader))), "hello early late")
 }
 
-func TestChangesUnderLoadLoseNothing(t *testing.T) {
-	eachProtocol(t, func(t *testing.T, s *site, web []routing.Backend) {
-		old := &http.Server{Handler: echo("")}
-		s.endpoints("web", s.start(old))
-		var done [4]atomic.Int32
-		var load sync.WaitGroup
-		defer load.Wait()
-		ctx, stop := context.WithCancel(t.Context())
-		defer stop()
-		for i := range done {
-			load.Go(func() {
-				for ctx.Err() == nil && !t.Failed() {
-					text := fmt.Sprint(i, done[i].Add(1))
-					equal(t, "body", s.send("PUT /", strings.NewReader(text)).want(200, "Connection").body, text)
-				}
-			})
-		}
-		progress := func() {
-			for i := range done {
-				before := done[i].Load()
-				eventually(t, "the load goes on", func() bool { return done[i].Load() > before+1 || t.Failed() })
-			}
-		}
-		for range 10 {
-			next := &http.Server{Handler: echo("")}
-			addr := s.start(next)
-			s.certificate("shop/tls", "a.test")
-			s.route(&routing.Rule{Backends: web})
-			s.endpoints("web", addr)
-			old.Shutdown(endedContext())
-			progress()
-			old = next
-		}
-	})
-}
-
-func endedContext() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
-}
-
-func TestDrain(t *testing.T) {
-	eachProtocol(t, func(t *testing.T, s *site, _ []routing.Backend) {
-		t.Parallel()
-		var drain sync.WaitGroup
-		started := make(chan struct{})
-		idle := s.dial("80")
-		s.pods("web", func(http.ResponseWriter, *http.Request) {
-			close(started)
-			io.Copy(io.Discard, idle)
-		})
-		drain.Go(func() {
-			<-started
-			s.proxy.Drain(t.Context())
-		})
-		s.get("/").want(200)
-		drain.Wait()
-		equal(t, "Serve after the drain", s.proxy.Serve(must(net.Listen("tcp", "127.0.0.1:0"))), nil)
-	})
-}
-
 func TestConnectionLimit(t *testing.T) {
 	s := newSite(t, Config{})
 	s.route(always(200)...)

@@ -53,7 +53,7 @@ type Settings struct {
 type Proxy struct {
 	config   Config
 	settings atomic.Pointer[settings]
-	tableMu  sync.Mutex // serialises SetTable
+	tableMu  sync.Mutex // serialises SetTable and SetEndpoints
 	table    atomic.Pointer[table]
 
 	certificates certificates
@@ -93,7 +93,7 @@ func New(config Config) (*Proxy, error) {
 		return nil, err
 	}
 	p.background, p.stop = context.WithCancel(context.Background())
-	p.endpoints.config = &p.config
+	p.endpoints.config, p.endpoints.retired = &p.config, map[routing.EndpointsKey]*time.Timer{}
 	p.tlsConfig = &tls.Config{GetConfigForClient: p.configForClient}
 	p.table.Store(&table{unmatched: new(routeStats)})
 	p.clients = newClients(config.Log)
@@ -113,12 +113,20 @@ func (p *Proxy) SetSettings(s Settings) error {
 func (p *Proxy) SetTable(t *routing.Table) {
 	p.tableMu.Lock()
 	defer p.tableMu.Unlock()
-	p.table.Store(compileTable(t, p.table.Load(), &p.certificates))
+	next := compileTable(t, p.table.Load(), &p.certificates)
+	p.endpoints.dropRetired(next.services)
+	p.table.Store(next)
 }
 
 // SetEndpoints replaces the endpoints of a key. Requests in flight to removed endpoints go on.
 func (p *Proxy) SetEndpoints(key routing.EndpointsKey, addrs []netip.AddrPort) {
-	p.endpoints.set(key, addrs)
+	p.tableMu.Lock()
+	defer p.tableMu.Unlock()
+	if len(addrs) == 0 && !p.table.Load().services[key] {
+		p.endpoints.retire(key)
+	} else {
+		p.endpoints.set(key, addrs)
+	}
 }
 
 // SetCertificate replaces the certificate of a key "namespace/name". Nil removes it. After an error the old one stays.

@@ -27,6 +27,7 @@ type rule struct {
 	turn        atomic.Uint64
 	auth        *backend
 	errorPages  *backend
+	services    []routing.EndpointsKey // of all its backends
 }
 
 type backend struct {
@@ -40,6 +41,7 @@ type backend struct {
 // ruleCompiler remembers the first invalid setting of a rule.
 type ruleCompiler struct {
 	certificates *certificates
+	services     []routing.EndpointsKey
 	err          error
 }
 
@@ -69,7 +71,7 @@ func compileRule(spec *routing.Rule, certs *certificates) *rule {
 	if spec.ErrorPages != nil {
 		r.errorPages = c.backend(&spec.ErrorPages.Backend)
 	}
-	r.invalid = c.err
+	r.invalid, r.services = c.err, c.services
 	return r
 }
 
@@ -93,6 +95,7 @@ func (c *ruleCompiler) values(values ...string) {
 
 func (c *ruleCompiler) backend(spec *routing.Backend) *backend {
 	b := &backend{spec: spec, filters: c.filters(&spec.Filters)}
+	c.services = append(c.services, spec.Endpoints)
 	if spec.TLS != nil {
 		b.tls, b.tlsID = backendTLS(spec.TLS, c.certificates)
 	}

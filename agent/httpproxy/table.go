@@ -15,6 +15,7 @@ type table struct {
 	ports     map[netip.AddrPort]*port
 	rules     map[*routing.Rule]*rule
 	stats     map[routeLabels]*routeStats
+	services  map[routing.EndpointsKey]bool
 	unmatched *routeStats
 	version   int
 	loaded    time.Time
@@ -60,7 +61,8 @@ func widen(key string) string {
 // compileTable takes compiled rules and counters over from the old table.
 func compileTable(spec *routing.Table, old *table, certs *certificates) *table {
 	t := &table{
-		ports: map[netip.AddrPort]*port{}, rules: make(map[*routing.Rule]*rule, len(old.rules)),
+		services: make(map[routing.EndpointsKey]bool, len(old.services)),
+		ports:    map[netip.AddrPort]*port{}, rules: make(map[*routing.Rule]*rule, len(old.rules)),
 		stats: make(map[routeLabels]*routeStats, len(old.stats)), unmatched: old.unmatched, version: old.version + 1, loaded: time.Now(),
 	}
 	for _, ls := range spec.Listeners {
@@ -82,6 +84,9 @@ func compileTable(spec *routing.Table, old *table, certs *certificates) *table {
 					stats = new(routeStats)
 				}
 				t.rules[rs], t.stats[labels] = r, stats
+				for _, service := range r.services {
+					t.services[service] = true
+				}
 				h.routes = append(h.routes, route{r, stats, key != "" && key[0] != '.'})
 			}
 			l.hosts[key] = append(l.hosts[key], h)
