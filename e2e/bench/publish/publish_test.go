@@ -60,7 +60,7 @@ func TestPublish(t *testing.T) {
 	root := checkout(t, table("cluster", []string{"superseded"}), cluster,
 		table(figures.Conformance, test("a", "failed"), test("b", "passed"), test("c", "passed")),
 		table(figures.Conformance, test("a", "passed"), test("b", "failed"), test("d", "skipped"), []string{"[sig-cli] other", "passed"}),
-		table("peers-single"), table("peers-triple"), table("peers-hollow"), table("proxy"))
+		table("peers-single"), table("peers-triple"), table("peers-hollow"), table("web"), table("web-cluster"), table("proxy"))
 	must(t, publish(root, io.Discard))
 	got := allPages(t, root)
 	for _, want := range []string{
