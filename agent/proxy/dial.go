@@ -97,9 +97,9 @@ func (d *dialer) open(from netip.AddrPort, to destination) (fd int, err error) {
 	switch ip := to.addr.Addr(); {
 	case to.protocol == tcp && from.IsValid():
 		// Connections to different backends may share a source port. UDP sockets would take each other's datagrams.
-		fd, err = openSocket(d.cfg, ip, unix.SOCK_STREAM, tcp, noDelay, transparent(ip), reuseAddr)
+		fd, err = openSocket(d.cfg, ip, unix.SOCK_STREAM, tcp, noDelay, holdAck, transparent(ip), reuseAddr)
 	case to.protocol == tcp:
-		fd, err = openSocket(d.cfg, ip, unix.SOCK_STREAM, tcp, noDelay)
+		fd, err = openSocket(d.cfg, ip, unix.SOCK_STREAM, tcp, noDelay, holdAck)
 	case from.IsValid():
 		fd, err = openSocket(d.cfg, ip, unix.SOCK_DGRAM, udp, transparent(ip))
 	default:

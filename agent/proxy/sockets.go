@@ -17,6 +17,9 @@ var (
 	noDelay   = rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_NODELAY, Value: 1}
 	reuseAddr = rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_REUSEADDR, Value: 1}
 	reusePort = rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_REUSEPORT, Value: 1}
+	// holdAck keeps back the last packet of a handshake until data or releaseAck sends it.
+	holdAck    = rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_QUICKACK}
+	releaseAck = rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_QUICKACK, Value: 1}
 	// keepAlive finds a lost peer within a minute and a half.
 	keepAlive = []rawip.Option{
 		{Level: unix.SOL_TCP, Name: unix.TCP_KEEPIDLE, Value: 30},

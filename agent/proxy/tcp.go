@@ -74,7 +74,7 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 		return
 	}
 	c := &conn{stats: r.stats, attempt: &attempt{from: from, to: to, began: l.now}, deadline: l.now + tunnelTimeout}
-	c.client, c.backend = socket{conn: c, fd: fd, writable: true}, socket{conn: c, fd: -1}
+	c.client, c.backend = socket{conn: c, fd: fd, readable: true, writable: true}, socket{conn: c, fd: -1}
 	l.timed[c] = struct{}{}
 	if r.kind != tunnelRoute {
 		c.attempt.picker = newPicker(&l.cfg, r, client)
@@ -203,11 +203,13 @@ func (l *loop) establish(c *conn) {
 	}
 	c.stats.connected(l.now - c.attempt.began)
 	c.state, c.attempt, c.deadline = relaying, nil, l.now+keepAliveAfter
-	if l.watch(&c.client) != nil {
-		l.finish(c, true)
+	if l.relay(c); c.state == closed {
 		return
 	}
-	l.relay(c)
+	_ = rawip.SetDescriptorOptions(c.backend.fd, releaseAck) // the backend may be the first to speak
+	if l.watch(&c.client) != nil {
+		l.finish(c, true)
+	}
 }
 
 func (l *loop) expire(c *conn) {
