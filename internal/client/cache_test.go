@@ -56,6 +56,17 @@ func play(t *testing.T, c *cluster, steps ...step) (*client.Cache[corev1.ConfigM
 		}
 	})
 	cache := client.NewCache[corev1.ConfigMap](c.client(t, s.URL), configMaps, "", func() {}, log)
+	observed := map[*corev1.ConfigMap]bool{}
+	cache.Observe(func(old, now *corev1.ConfigMap) {
+		if delete(observed, old); now != nil {
+			observed[now] = true
+		}
+	})
+	t.Cleanup(func() { // after Run has ended
+		if all := cache.List(); len(all) != len(observed) || slices.ContainsFunc(all, func(o *corev1.ConfigMap) bool { return !observed[o] }) {
+			t.Errorf("the observer knows %v, and the cache %v", observed, names(cache))
+		}
+	})
 	ctx, cancel := context.WithCancel(t.Context())
 	ran := make(chan struct{})
 	go func() { cache.Run(ctx); close(ran) }()
