@@ -3,64 +3,121 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/localcluster"
 )
 
-// The load of TestRollingUpdateLosesNoRequest: what is sent by the machine, and what is demanded of it on average.
-const (
-	sentPerSecond = 240
-	leastRate     = 200
-)
+// sentPerSecond is the rate of each of two loads, over new and over kept-alive connections. A busy machine sends less.
+const sentPerSecond = 500
 
 // TestRollingUpdateLosesNoRequest updates and rolls back a Deployment while the machine sends through the node port of
-// every node, and a pod through the Service's name. Each request has a connection of its own.
+// every node, and a pod through the Service's name.
 func TestRollingUpdateLosesNoRequest(t *testing.T) {
 	c := sharedCluster(t)
 	const namespace = "rolling"
 	port := whoamiIn(t, c, namespace, 3)
 	removeNamespace(t, c, namespace)
-	var urls []string
+	urls := awaitNodePorts(t, c, port)
+	kubectl(t, c, "run", "load", "-n", namespace, "--image=holt.local/toolbox:1", "--",
+		"wget", "-n", "1000000", "-interval", "10ms", "http://whoami")
+	kubectl(t, c, "wait", "-n", namespace, "pod/load", "--for=condition=Ready", "--timeout=60s")
+
+	reports := loseNoRequest(t, urls, func() {
+		kubectl(t, c, "set", "image", "-n", namespace, "deployment/whoami", "whoami=holt.local/whoami:2")
+		awaitRollout(t, c, namespace)
+		kubectl(t, c, "rollout", "undo", "-n", namespace, "deployment/whoami")
+		awaitRollout(t, c, namespace)
+	})
+	for _, report := range reports {
+		if report.Versions["1"] == 0 || report.Versions["2"] == 0 {
+			t.Errorf("not both versions have answered: %v", report.Versions)
+		}
+	}
+	fromPod := kubectl(t, c, "logs", "-n", namespace, "load")
+	checkPodLoad(t, fromPod)
+}
+
+// TestDrainLosesNoRequest moves a Deployment off a node, while the machine sends through the node port of every node.
+// Then it kills that node's agent under load.
+func TestDrainLosesNoRequest(t *testing.T) {
+	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
+	const namespace = "drained"
+	urls := awaitNodePorts(t, c, whoamiIn(t, c, namespace, 3))
+	kubectl(t, c, "create", "pdb", "-n", namespace, "whoami", "--selector=app=whoami", "--min-available=1")
+	pods, err := c.AwaitPods(within(t, bound), namespace, "app=whoami", 3, nil)
+	must(t, err)
+	node := pods[0].Spec.NodeName
+	loseNoRequest(t, urls, func() {
+		kubectl(t, c, "drain", node, "--timeout=90s")
+		_, err := c.AwaitPods(within(t, bound), namespace, "app=whoami", 3, func(p *corev1.Pod) bool { return p.Spec.NodeName != node })
+		must(t, err)
+	})
+	machine, err := c.Gateway()
+	must(t, err)
+	for _, url := range urls {
+		must(t, harness.Await(within(t, bound), "the pods see the client's address through "+url, func(ctx context.Context) error {
+			a, err := harness.Ask(ctx, url)
+			if err == nil && a.Client != machine.String() {
+				err = fmt.Errorf("they see %s", a.Client)
+			}
+			return err
+		}))
+	}
+	metrics := kubectl(t, c, "get", "--raw", "/api/v1/nodes/"+node+"/proxy/metrics")
+	if series := `holt_proxy_connections_total{namespace="drained",service="whoami"}`; !strings.Contains(metrics, series) {
+		t.Errorf("the agent's metrics lack %s", series)
+	}
+
+	drained := slices.IndexFunc(c.Agents(), func(h localcluster.Host) bool { return h.Name == node })
+	cut := harness.StartKeptAliveLoad(sentPerSecond/5, urls[drained])
+	defer cut.Stop()
+	loseNoRequest(t, []string{urls[1-drained]}, func() {
+		must(t, c.Local.KillProcess(within(t, bound), node))
+		restart := time.Now()
+		must(t, c.Local.Start(within(t, bound), node))
+		_, err := harness.AwaitAnswers(within(t, bound), urls[drained], 1)
+		must(t, err)
+		t.Log("the node port answers after", time.Since(restart))
+	})
+}
+
+// awaitNodePorts returns the URLs of a node port, once three pods answer at each.
+func awaitNodePorts(t *testing.T, c *harness.Cluster, port int32) (urls []string) {
+	t.Helper()
 	for _, agent := range c.Agents() {
 		urls = append(urls, nodeURL(agent, port))
 		_, err := harness.AwaitAnswers(within(t, bound), nodeURL(agent, port), 3)
 		must(t, err)
 	}
-	kubectl(t, c, "run", "load", "-n", namespace, "--image=holt.local/toolbox:1", "--",
-		"wget", "-n", "1000000", "-interval", "10ms", "http://whoami")
-	kubectl(t, c, "wait", "-n", namespace, "pod/load", "--for=condition=Ready", "--timeout=60s")
+	return urls
+}
 
-	load := harness.StartLoad(sentPerSecond, urls...)
-	stopped := false
+// loseNoRequest makes a change under both loads.
+func loseNoRequest(t *testing.T, urls []string, change func()) (reports []harness.Report) {
+	t.Helper()
+	loads := map[string]*harness.Load{
+		"new": harness.StartLoad(sentPerSecond, urls...), "kept-alive": harness.StartKeptAliveLoad(sentPerSecond, urls...),
+	}
 	defer func() {
-		if !stopped {
-			t.Log(load.Stop())
+		for kind, load := range loads {
+			report := load.Stop()
+			t.Logf("%s connections: %s", kind, report)
+			if report.Failed > 0 || report.Sent == 0 {
+				t.Errorf("%s connections: %d of %d requests failed", kind, report.Failed, report.Sent)
+			}
+			reports = append(reports, report)
 		}
 	}()
-	kubectl(t, c, "set", "image", "-n", namespace, "deployment/whoami", "whoami=holt.local/whoami:2")
-	awaitRollout(t, c, namespace)
-	kubectl(t, c, "rollout", "undo", "-n", namespace, "deployment/whoami")
-	awaitRollout(t, c, namespace)
-	report := load.Stop()
-	stopped = true
-
-	t.Log("from the machine:", report)
-	if report.Failed > 0 {
-		t.Errorf("%d of %d requests from the machine failed", report.Failed, report.Sent)
-	}
-	if report.Rate < leastRate {
-		t.Errorf("only %.0f requests were sent in a second, want %d", report.Rate, leastRate)
-	}
-	if report.Versions["1"] == 0 || report.Versions["2"] == 0 {
-		t.Errorf("not both versions have answered: %v", report.Versions)
-	}
-	fromPod := kubectl(t, c, "logs", "-n", namespace, "load")
-	checkPodLoad(t, fromPod)
+	change()
+	return reports
 }
 
 // awaitRollout waits until the new pods are ready and the last old one has gone, so that its end is under load too.

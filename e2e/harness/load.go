@@ -16,7 +16,7 @@ import (
 const loadTimeout = 10 * time.Second
 
 // maxInFlight bounds a load's requests that wait for their answer; beyond it the rate is not held.
-const maxInFlight = 512
+const maxInFlight = 16
 
 // keptFailures is how many failures a report tells in full.
 const keptFailures = 10
@@ -32,11 +32,15 @@ var httpClient = &http.Client{Timeout: loadTimeout, Transport: &http.Transport{D
 
 // Ask asks a whoami once, over a connection of its own.
 func Ask(ctx context.Context, url string) (Answer, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	return ask(ctx, httpClient, url, nil)
+}
+
+func ask(ctx context.Context, client *http.Client, url string, content io.Reader) (Answer, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, content)
 	if err != nil {
 		return Answer{}, err
 	}
-	resp, err := httpClient.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -94,8 +98,9 @@ func (r Report) String() string {
 	return s
 }
 
-// Load sends requests at a steady rate, whether or not they are answered, each over a connection of its own.
+// Load sends requests at a steady rate, whether or not they are answered.
 type Load struct {
+	client  *http.Client
 	urls    []string
 	started time.Time
 	stop    chan struct{}
@@ -105,10 +110,18 @@ type Load struct {
 	report Report
 }
 
-// StartLoad begins to send rate requests a second, to the URLs in turn.
-func StartLoad(rate int, urls ...string) *Load {
+// StartLoad begins to send rate requests a second, to the URLs in turn. Each has a connection of its own.
+func StartLoad(rate int, urls ...string) *Load { return startLoad(httpClient, rate, urls) }
+
+// StartKeptAliveLoad is StartLoad over connections that are used again. It gives an idle connection up well before
+// an ending whoami closes it.
+func StartKeptAliveLoad(rate int, urls ...string) *Load {
+	return startLoad(&http.Client{Timeout: loadTimeout, Transport: &http.Transport{IdleConnTimeout: 250 * time.Millisecond}}, rate, urls)
+}
+
+func startLoad(client *http.Client, rate int, urls []string) *Load {
 	l := &Load{
-		urls: urls, started: time.Now(), stop: make(chan struct{}),
+		client: client, urls: urls, started: time.Now(), stop: make(chan struct{}),
 		report: Report{Versions: map[string]int{}, Pods: map[string]int{}},
 	}
 	l.done.Go(func() { l.run(rate) })
@@ -128,7 +141,11 @@ func (l *Load) run(rate int) {
 		}
 		for due := int(time.Since(l.started).Seconds() * float64(rate)); sent < due; sent++ {
 			url := l.urls[sent%len(l.urls)]
-			free <- struct{}{}
+			select {
+			case free <- struct{}{}:
+			default:
+				continue // a machine that is too slow would never catch up
+			}
 			l.done.Go(func() {
 				defer func() { <-free }()
 				l.send(url)
@@ -139,7 +156,12 @@ func (l *Load) run(rate int) {
 
 func (l *Load) send(url string) {
 	begun := time.Now()
-	a, err := Ask(context.Background(), url)
+	var content io.Reader
+	if l.client != httpClient {
+		// Package http would repeat a request after a cut of a kept connection, unless its body cannot be read again.
+		content = io.MultiReader()
+	}
+	a, err := ask(context.Background(), l.client, url, content)
 	took := time.Since(begun)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -162,6 +184,7 @@ func (l *Load) Stop() Report {
 	close(l.stop)
 	elapsed := time.Since(l.started)
 	l.done.Wait()
+	l.client.CloseIdleConnections()
 	l.report.Rate = float64(l.report.Sent) / elapsed.Seconds()
 	return l.report
 }

@@ -44,7 +44,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	fmt.Fprintf(out, "listening on %s\n", listener.Addr())
 	a := &app{pod: podName(), version: os.Getenv("VERSION")}
-	handler := http.Handler(a.routes())
+	handler := a.closeWhenEnding(a.routes())
 	if *logAll {
 		handler = logged(handler, slog.New(slog.NewTextHandler(out, nil)))
 	}
@@ -58,7 +58,6 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	fmt.Fprintln(out, "asked to end")
 	a.ending.Store(true)
-	server.SetKeepAlivesEnabled(false) // each answer from now on ends its connection
 	time.Sleep(*drain)
 	bound, cancel := context.WithTimeout(context.Background(), finish)
 	defer cancel()
@@ -92,6 +91,16 @@ func (a *app) routes() *http.ServeMux {
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, a.version) })
 	mux.HandleFunc("GET /healthz", a.health)
 	return mux
+}
+
+// closeWhenEnding ends connections with an answer. Closing an idle connection could lose a request that is on its way.
+func (a *app) closeWhenEnding(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if a.ending.Load() {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 func (a *app) root(w http.ResponseWriter, r *http.Request) {
