@@ -204,6 +204,8 @@ vm: build images kubectl test-packages
 bench: build images kubectl
 	$(call install,runc)
 	go run ./e2e/bench
+	$(call install,haproxy nftables)
+	go run ./e2e/bench/proxy
 	$(call install,haproxy nginx nghttp2-client)
 	go run ./e2e/bench/web
 	$(MAKE) bench-dns
