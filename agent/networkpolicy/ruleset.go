@@ -12,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
+const overlayPort = 4789 // RFC 7348
+
 // ruleset translates the model to the table. It exists while policies are enforced.
 type ruleset struct {
 	model    *model
@@ -44,11 +46,14 @@ func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrP
 	}
 	r.gate = newGate(cfg, m, t)
 	established := connState.masked(expr.CmpOpNeq, word(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)...)
+	overlay := r.overlayChain()
+	toOverlay := slices.Concat(l4Protocol.is(unix.IPPROTO_UDP), serverPort.is(portBytes(overlayPort)...))
 	// An accept ends only its own base chain, so a forwarded packet has to pass both directions.
 	for d, link := range [directions]field{ingress: outputLink, egress: inputLink} {
 		r.pods[d] = t.verdictMap(fmt.Sprint(direction(d), "_pods"), link)
 		t.baseChain(fmt.Sprint("forward_", direction(d)), nftables.ChainHookForward, func(c *object) {
 			c.rule(established, accept)
+			c.rule(toOverlay, jump(c.use(overlay)))
 			c.rule(lookUp(c.use(r.gate.hairpins), inputLink, outputLink), accept)
 			c.rule(lookUp(c.use(r.pods[d]), link))
 		})
@@ -58,6 +63,7 @@ func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrP
 		c.rule(established, accept)
 		c.rule(packetMark.masked(expr.CmpOpNeq, word(cfg.ProxyMark)...), jump(c.use(r.gate.chain())))
 		c.rule(l4Protocol.is(unix.IPPROTO_ICMPV6), icmpType.between([]byte{neighborSolicitation}, []byte{neighborAdvertisement}), accept)
+		c.rule(toOverlay, jump(c.use(overlay)))
 		c.rule(lookUp(c.use(r.pods[egress]), inputLink))
 	})
 	for d, backends := range destinations {
@@ -70,6 +76,23 @@ func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrP
 		}
 	}
 	return r
+}
+
+// overlayChain drops VXLAN from local pods to nodes. The inner packet could name any pod as its source.
+func (r *ruleset) overlayChain() *object {
+	return r.table.chain("overlay", func(c *object) {
+		for _, subnet := range r.model.subnets {
+			f := familyOf(subnet.Addr())
+			nodes := r.group("nodes"+f.suffix, f, func(addr netip.Addr, e *endpoint) []string {
+				if e.node.IsValid() {
+					return []string{addrKey(addr)}
+				}
+				return nil
+			}, f.destination)
+			c.rule(f.source.within(subnet), lookUp(c.use(nodes), f.destination), exprs{&expr.Counter{}}, drop)
+			c.rule(f.source.within(subnet), routeType.masked(expr.CmpOpNeq, word(^uint32(unix.RTN_UNICAST))...), drop)
+		}
+	})
 }
 
 // update brings the table up to the model's touched addresses.

@@ -88,6 +88,17 @@ func TestNodeIsNoWayRound(t *testing.T) {
 	connects(t, xa, first.addrs, 81)
 }
 
+func TestPodsCannotSendToTheOverlay(t *testing.T) {
+	c := newCluster(t)
+	c.apply(t, in)
+	for _, n := range c.nodes { // without a listener, a datagram that arrives is refused
+		n.host.ns.Shell(t, "ip link del vx-holt")
+	}
+	for _, addr := range addrs("192.0.2.1 192.0.2.2 198.51.100.1 2001:db8::1 2001:db8::2") {
+		check(t, &probe{from: c.pods[4], protocol: udp, to: netip.AddrPortFrom(addr, 4789)})
+	}
+}
+
 func TestSitesAreAdmittedAlikeOnAllNodes(t *testing.T) {
 	c := newCluster(t)
 	const sites = `{namespaceSelector: {matchLabels: {holt.dev/sites: "true"}}}`
