@@ -2,6 +2,9 @@ module github.com/holt-project/holt
 
 go 1.26.6
 
+// The Gateway API asks for this version, but its types do not use the module. Holt keeps the version of Kubernetes.
+exclude github.com/google/gnostic-models v0.7.1
+
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/containerd/containerd/v2 v2.4.2
@@ -58,6 +61,7 @@ require (
 	k8s.io/pod-security-admission v0.37.2
 	k8s.io/utils v0.0.0-20260626114624-be93311217bd
 	pgregory.net/rapid v1.3.0
+	sigs.k8s.io/gateway-api v1.6.3
 	sigs.k8s.io/json v0.0.0-20250730193827-2d320260d730
 	sigs.k8s.io/randfill v1.0.0
 	sigs.k8s.io/structured-merge-diff/v6 v6.4.2

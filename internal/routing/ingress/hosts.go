@@ -20,6 +20,8 @@ type Claim struct {
 	Since                 time.Time
 	// Shared is the value of the object's ShareAnnotation.
 	Shared string
+	// AnyDepth lets a wildcard stand for several labels, as in a Gateway.
+	AnyDepth bool
 }
 
 func (c *Claim) String() string { return c.Kind + " " + c.Namespace + "/" + c.Name }
@@ -32,7 +34,7 @@ func ClaimsOf(ingresses []*networkingv1.Ingress, others ...Claim) Claims {
 	all := slices.Clone(others)
 	for _, in := range ingresses {
 		for _, host := range Hosts(in) {
-			all = append(all, Claim{host, "Ingress", in.Namespace, in.Name, in.CreationTimestamp.Time, in.Annotations[ShareAnnotation]})
+			all = append(all, Claim{host, "Ingress", in.Namespace, in.Name, in.CreationTimestamp.Time, in.Annotations[ShareAnnotation], false})
 		}
 	}
 	slices.SortFunc(all, func(a, b Claim) int {
@@ -53,6 +55,12 @@ func (c Claims) Conflict(namespace, host string) *Claim {
 	first := c[host]
 	if first == nil {
 		first = c[wildcardOf(host)]
+	}
+	for rest := host; first == nil && rest != ""; {
+		_, rest, _ = strings.Cut(rest, ".")
+		if wide := c["*."+rest]; wide != nil && wide.AnyDepth {
+			first = wide
+		}
 	}
 	if first == nil || first.Namespace == namespace {
 		return nil

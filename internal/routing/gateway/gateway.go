@@ -1,0 +1,108 @@
+package gateway
+
+import (
+	"cmp"
+	"slices"
+
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+)
+
+// maxAddresses is the schema's limit for a status.
+const maxAddresses = 16
+
+// gateway is a Gateway of Holt during a translation.
+type gateway struct {
+	*v1.Gateway
+	placement         Placement
+	listeners         []*listener
+	clientCertificate string // a key, for backends
+	refused           *problem
+	unresolved        *problem
+}
+
+func newGateway(obj *v1.Gateway, class *v1.GatewayClass, placement Placement, refs *references) *gateway {
+	g := &gateway{Gateway: obj, placement: placement, refused: cmp.Or(checkClass(class), checkGateway(obj))}
+	if tls := obj.Spec.TLS; tls != nil && tls.Backend != nil && tls.Backend.ClientCertificateRef != nil {
+		g.clientCertificate, g.unresolved = refs.certificate(g.referrer(), *tls.Backend.ClientCertificateRef,
+			string(v1.GatewayReasonInvalidClientCertificateRef))
+	}
+	for _, spec := range obj.Spec.Listeners {
+		g.listeners = append(g.listeners, newListener(g, spec, refs))
+	}
+	// Within a Gateway no listener wins a conflict.
+	for _, a := range g.listeners {
+		for _, b := range g.listeners {
+			if a != b && a.entry.Protocol != "" && b.entry.Protocol != "" {
+				a.conflict = cmp.Or(a.conflict, a.conflictWith(b))
+			}
+		}
+	}
+	return g
+}
+
+func (g *gateway) referrer() referrer { return referrer{"Gateway", g.Namespace} }
+
+func checkGateway(g *v1.Gateway) *problem {
+	if i := g.Spec.Infrastructure; i != nil && i.ParametersRef != nil {
+		return problemf(v1.GatewayReasonInvalidParameters, "Holt takes no parameters: remove infrastructure.parametersRef.")
+	}
+	for _, a := range g.Spec.Addresses {
+		if kind := ptr.Deref(a.Type, v1.IPAddressType); kind != v1.IPAddressType {
+			return problemf(v1.GatewayReasonUnsupportedAddress, "Addresses of the type %s are not supported: use IPAddress.", kind)
+		}
+	}
+	return nil
+}
+
+// unplaced says why the Gateway has no address.
+func (g *gateway) unplaced() *problem {
+	switch {
+	case len(g.placement.Addresses) > 0:
+		return nil
+	case len(StaticAddresses(g.Gateway)) > 0:
+		return problemf(v1.GatewayReasonAddressNotUsable, "%s", g.placement.Pending)
+	}
+	return problemf(v1.GatewayReasonAddressNotAssigned, "%s", g.placement.Pending)
+}
+
+func (g *gateway) status() v1.GatewayStatus {
+	var s v1.GatewayStatus
+	var invalid, insecure *problem
+	unresolved := g.unresolved
+	for _, l := range g.listeners {
+		s.Listeners = append(s.Listeners, l.status())
+		if p := l.unaccepted(); p != nil {
+			invalid = cmp.Or(invalid, problemf(v1.GatewayReasonListenersNotValid, "Listener %s: %s", l.Name, p.message))
+		}
+		if p := l.unresolved; p != nil {
+			unresolved = cmp.Or(unresolved, problemf(v1.GatewayReasonListenersNotResolved, "Listener %s: %s", l.Name, p.message))
+		}
+		if auth := l.entry.ClientAuth; auth != nil && auth.Optional {
+			insecure = problemf(v1.GatewayReasonConfigurationChanged, "Port %d also serves clients without a valid certificate.", l.Port)
+		}
+	}
+	c := conditions{generation: g.Generation}
+	if g.refused == nil && invalid != nil && slices.ContainsFunc(g.listeners, func(l *listener) bool { return l.unaccepted() == nil }) {
+		c.warn(accepted, invalid)
+	} else {
+		c.unless(accepted, cmp.Or(g.refused, invalid))
+	}
+	if slices.ContainsFunc(g.listeners, (*listener).served) {
+		c.unless(programmed, g.unplaced())
+		for _, a := range g.placement.Addresses[:min(len(g.placement.Addresses), maxAddresses)] {
+			s.Addresses = append(s.Addresses, v1.GatewayStatusAddress{Type: ptr.To(v1.IPAddressType), Value: a.String()})
+		}
+	} else {
+		c.unless(programmed, problemf(v1.GatewayReasonInvalid, "No listener can be served: see the conditions Accepted and ResolvedRefs."))
+	}
+	c.unless(resolvedRefs, unresolved)
+	c.warn(string(v1.GatewayConditionInsecureFrontendValidationMode), insecure)
+	if g.placement.Shared {
+		c.add(sharedCondition, true, "NodeAddresses", "The Gateway shares the nodes' addresses with Ingresses and other Gateways.")
+	} else {
+		c.add(sharedCondition, false, "OwnAddress", "The Gateway gets its address from the Service "+ServiceName(g.Gateway).Name+".")
+	}
+	s.Conditions = c.list
+	return s
+}

@@ -1,0 +1,60 @@
+package gateway
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holt-project/holt/internal/loadbalancer"
+)
+
+// sharedCondition records whether the leader has put a Gateway on the nodes' addresses.
+const sharedCondition = "holt.dev/SharedAddresses"
+
+// Shared reports whether the status puts the Gateway on the nodes' addresses.
+func Shared(g *v1.Gateway) bool {
+	return meta.IsStatusConditionTrue(g.Status.Conditions, sharedCondition)
+}
+
+// ServiceName names the Service that holds a Gateway's own address. The hash keeps shortened names apart.
+func ServiceName(g *v1.Gateway) types.NamespacedName {
+	sum := sha256.Sum256([]byte(g.Name))
+	return types.NamespacedName{Namespace: g.Namespace, Name: fmt.Sprintf("gateway-%.46s-%x", strings.ReplaceAll(g.Name, ".", "-"), sum[:4])}
+}
+
+// StaticAddresses returns the addresses that the Gateway's specification names.
+func StaticAddresses(g *v1.Gateway) (values []string) {
+	for _, a := range g.Spec.Addresses {
+		if a.Value != "" {
+			values = append(values, a.Value)
+		}
+	}
+	return values
+}
+
+// Follow returns an Input.Place that repeats the leader's decisions. A Gateway without a status listens nowhere.
+func Follow(lookup Lookup) func(*v1.Gateway) Placement {
+	return func(g *v1.Gateway) Placement {
+		p := Placement{Shared: Shared(g), Refused: map[int32]string{}}
+		if s := lookup.Service(ServiceName(g)); !p.Shared && s != nil && metav1.IsControlledBy(s, g) {
+			p.Addresses = loadbalancer.Announced(s)
+		}
+		for _, status := range g.Status.Listeners {
+			c := meta.FindStatusCondition(status.Conditions, accepted)
+			if c == nil || c.Reason != string(v1.ListenerReasonPortUnavailable) {
+				continue
+			}
+			for _, l := range g.Spec.Listeners {
+				if l.Name == status.Name {
+					p.Refused[l.Port] = c.Message
+				}
+			}
+		}
+		return p
+	}
+}
