@@ -31,6 +31,6 @@ func newRoot() *cobra.Command {
 		SilenceErrors: true,
 	}
 	root.AddCommand(newUp(), newDown(), newHosts(), newHost(), newServer(), newAgent(), newToken(), newMember(), newKeys(),
-		newSnapshot(), newImage(), newStatus(), newWhy(), newVersion())
+		newSnapshot(), newImage(), newGateway(), newStatus(), newWhy(), newVersion())
 	return root
 }
