@@ -58,6 +58,10 @@ func TestUpgrade(t *testing.T) {
 	checkWritten(t, c, upgradeNamespace, acked)
 	checkSameLives(t, c, upgradeNamespace, "", lives)
 
+	if out := kubectl(t, c, "get", "crd", "-o", "name"); out != "" {
+		t.Errorf("the upgrade has added definitions, so the servers cannot go back: %s", out)
+	}
+
 	// The new agents stop the pods of the old shims, and start their replacements.
 	kubectl(t, c, "delete", "pods", "--all", "-n", upgradeNamespace, "--timeout=90s")
 	u.checkWorkloads()

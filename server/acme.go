@@ -22,6 +22,7 @@ func certificateSources(s *server) []acmestate.Source {
 	}
 	return []acmestate.Source{
 		acme.IngressSource(),
+		s.gateways.Certificates(),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/server/admission/resourcequota"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rbac"
+	"github.com/holt-project/holt/server/controllers/gateway"
 )
 
 // newAdmission lists what a write has to pass, in Kubernetes' order.
@@ -50,6 +51,7 @@ func newAdmission(s *server, authz *auth.Authorizer) (admission.Chain, error) {
 			admission.ServiceCIDRs(s.cfg.clusterCIDRs(), s.cfg.Bind),
 			admission.LoadBalancerRanges(s.cfg.clusterCIDRs()),
 			admission.Sites(),
+			gateway.Admission(gatewayConfig(s)),
 			rbac.Guard(authz),
 		},
 		Dynamic: dynamic.New(dynamic.Config{Kinds: s.kinds, View: s.store.View, Clients: s.services, Authz: authz, Fields: s.fields, Log: s.cfg.Log}),

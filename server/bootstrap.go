@@ -24,6 +24,7 @@ import (
 	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/controllers/servicecidr"
+	"github.com/holt-project/holt/server/gatewayapi"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/membership"
@@ -87,6 +88,13 @@ func (b *bootstrapper) ensure(ctx context.Context) error {
 			return err
 		}
 		ops = append(ops, op)
+	}
+	if b.sites && b.initial.Load() != nil {
+		definitions, err := gatewayapi.CreateOps(b.objects.kinds, time.Now())
+		if err != nil {
+			return err
+		}
+		ops = append(ops, definitions...)
 	}
 	if len(ops) > 0 {
 		_, err = b.objects.propose(ctx, ops) // an object that exists by now fails only its own op

@@ -30,13 +30,13 @@ func explainPods(st state) explainHandler {
 	return explainHandler{st, api.PathWhy, corev1.Resource("pods"), func(v fsm.View, pod fsm.Value) any { return scheduler.Explain(v, pod.(*corev1.Pod)) }}
 }
 
-func explainIngresses(st state, noSites bool) explainHandler {
+func explainIngresses(st state, noSites bool, claims []ingress.HostClaims) explainHandler {
 	return explainHandler{st, api.PathWhyIngress, networkingv1.Resource("ingresses"), func(v fsm.View, in fsm.Value) any {
 		if noSites {
 			return ingress.Explanation{Findings: []ingress.Finding{{Topic: "class",
 				Message: "the servers run with --sites=false: remove the flag, or ask the cluster's own ingress controller"}}}
 		}
-		return ingress.Explain(v, in.(*networkingv1.Ingress), time.Now(), hostClaims()...)
+		return ingress.Explain(v, in.(*networkingv1.Ingress), time.Now(), claims...)
 	}}
 }
 

@@ -33,6 +33,7 @@ import (
 	"github.com/holt-project/holt/server/auth/review"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/listener"
@@ -64,6 +65,7 @@ type server struct {
 	listener *listener.Listener
 	raft     *consensus.Server
 	pool     *gossip.Pool
+	gateways gateway.Reader
 	// keys encrypt the Raft log and snapshots. keyring rotates them.
 	keys    *encryption.Holder
 	keyring *keyring.Manager
@@ -259,7 +261,7 @@ func (s *server) handler() (http.Handler, error) {
 		keyring.PathKeys: s.keyring.Handler(),
 	}
 	extra[api.PathWhy] = explainPods(state{s.store, s.raft})
-	extra[api.PathWhyIngress] = explainIngresses(state{s.store, s.raft}, s.cfg.NoSites)
+	extra[api.PathWhyIngress] = explainIngresses(state{s.store, s.raft}, s.cfg.NoSites, hostClaims(s))
 	extra[pathMetrics] = s.observability.metrics.Handler(s.cfg.Log)
 	extra[overview.Path] = overviewHandler(s)
 	maps.Copy(extra, s.backups.handlers())

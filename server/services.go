@@ -6,6 +6,7 @@ import (
 
 	lb "github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/controllers/loadbalancer"
 	"github.com/holt-project/holt/server/controllers/portclaim"
@@ -42,5 +43,5 @@ func siteClaims(c *Config) []portclaim.Sites {
 	if c.NoSites {
 		return nil
 	}
-	return []portclaim.Sites{ingress.Claims()}
+	return []portclaim.Sites{ingress.Claims(), new(gateway.Reader).PortClaims()}
 }

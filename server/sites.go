@@ -6,6 +6,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/acme"
+	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/sitefeed"
 )
@@ -17,6 +18,7 @@ func siteSources(s *server) []sitefeed.Source {
 	}
 	return []sitefeed.Source{
 		sitefeed.IngressSource(),
+		s.gateways.Feed(),
 		acme.ChallengeFeed(),
 	}
 }
@@ -28,13 +30,14 @@ func siteControllers(s *server) []controllers.Controller {
 	}
 	return []controllers.Controller{
 		acme.NewIngressConditions(),
-		ingress.New(hostClaims()...),
+		ingress.New(hostClaims(s)...),
+		gateway.New(gatewayConfig(s)),
 	}
 }
 
 // hostClaims are the kinds that compete with Ingresses for hosts.
-func hostClaims() []ingress.HostClaims {
-	return []ingress.HostClaims{}
+func hostClaims(s *server) []ingress.HostClaims {
+	return []ingress.HostClaims{{Resources: gateway.ClaimResources(), List: s.gateways.HostClaims}}
 }
 
 // siteStream serves the feed to the calling node.

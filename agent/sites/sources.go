@@ -28,7 +28,7 @@ func (in *input) secret(namespace, name string) *corev1.Secret {
 
 func newSources(s *Sites) []source {
 	return []source{
-		ingressSource(),
+		withGateways(ingressSource()),
 		challengeSource(&s.challenges),
 	}
 }

@@ -255,6 +255,7 @@ var controllerSiblings = map[string][]string{
 	"server/controllers/deployment":              {"server/controllers/podutil"},
 	"server/controllers/endpointslice":           {"server/controllers/podutil"},
 	"server/controllers/ingress":                 {"server/controllers/portclaim"},
+	"server/controllers/gateway":                 {"server/controllers/portclaim"},
 	"server/controllers/cronjob":                 {"server/controllers/jobutil"},
 	"server/controllers/job":                     {"server/controllers/jobutil", "server/controllers/podutil"},
 	"server/controllers/nodelifecycle":           {"server/controllers/podutil"},

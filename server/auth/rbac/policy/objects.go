@@ -67,7 +67,8 @@ func userRoles() []*rbacv1.ClusterRole {
 		collected("admin", ""),
 		collected("edit", "admin"),
 		collected("view", "edit"),
-		part("admin", allow(create, authorization, "localsubjectaccessreviews"), allow(readWrite, rbac, "roles", "rolebindings")),
+		part("admin", allow(create, authorization, "localsubjectaccessreviews"), allow(readWrite, rbac, "roles", "rolebindings"),
+			allow(write, gatewayAPI, "gateways", "referencegrants")),
 		part("edit", editing()...),
 		part("view", viewing()...),
 	}

@@ -22,6 +22,7 @@ var (
 	dynamic        = []string{"resource.k8s.io"}
 	events         = []string{"", "events.k8s.io"}
 	extensions     = []string{"extensions"}
+	gatewayAPI     = []string{"gateway.networking.k8s.io"}
 	networking     = []string{"networking.k8s.io"}
 	nodes          = []string{"node.k8s.io"}
 	rbac           = []string{rbacv1.GroupName}
@@ -82,6 +83,7 @@ func viewing() []rbacv1.PolicyRule {
 			"replicationcontrollers/scale", "networkpolicies"),
 		allow(read, disruption, "poddisruptionbudgets", "poddisruptionbudgets/status"),
 		allow(read, networking, "networkpolicies", "ingresses", "ingresses/status"),
+		allow(read, gatewayAPI, "gateways", "httproutes", "grpcroutes", "tlsroutes", "referencegrants", "backendtlspolicies"),
 		allow(read, dynamic, "resourceclaims", "resourceclaims/status", "resourceclaimtemplates"),
 	}
 }
@@ -107,6 +109,7 @@ func editing() []rbacv1.PolicyRule {
 		allow(write, disruption, "poddisruptionbudgets"),
 		allow(write, networking, "networkpolicies", "ingresses"),
 		allow(readWrite, coordination, "leases"),
+		allow(write, gatewayAPI, "httproutes", "grpcroutes", "tlsroutes", "backendtlspolicies"),
 		allow(write, dynamic, "resourceclaims", "resourceclaimtemplates"),
 	}
 }

@@ -1,0 +1,107 @@
+package gateway
+
+import (
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/routing"
+	"github.com/holt-project/holt/internal/routing/gateway"
+	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/controllers/portclaim"
+	"github.com/holt-project/holt/server/sitefeed"
+)
+
+// follow translates as an agent does. It decodes no route unless a Gateway is Holt's.
+func (r *Reader) follow(look *lookup, ingresses []*networkingv1.Ingress) (gateway.Objects, *gateway.Result) {
+	if _, some := r.gatewaysOnly(look.view); !some {
+		return gateway.Objects{}, &gateway.Result{}
+	}
+	o := r.objects(look.view)
+	return o, gateway.Translate(gateway.Input{Objects: o, Lookup: look, Place: gateway.Follow(look), Ingresses: ingresses})
+}
+
+// Feed selects Holt's Gateways, their routes and policies, and the objects that these may refer to.
+func (r *Reader) Feed() sitefeed.Source {
+	return sitefeed.Source{Resources: resources(), Select: func(v fsm.View, add func(fsm.Key)) {
+		look := newLookup(v)
+		o, res := r.follow(look, nil)
+		for _, class := range o.Classes {
+			add(keyOf(gateway.Classes, nameOf(class)))
+		}
+		for _, grant := range o.Grants {
+			add(keyOf(gateway.Grants, nameOf(grant)))
+		}
+		for name := range res.Gateways {
+			add(keyOf(gateway.Gateways, name))
+		}
+		for key := range res.Routes {
+			add(fsm.Key(key))
+		}
+		for name := range res.Policies {
+			add(keyOf(gateway.Policies, name))
+		}
+		for key := range look.read {
+			add(key)
+		}
+	}}
+}
+
+// ClaimResources are the resources on which HostClaims depends.
+func ClaimResources() []string { return resources(namespaces) }
+
+// HostClaims returns the hosts that Gateways want on the nodes' addresses.
+func (r *Reader) HostClaims(v fsm.View) []ingress.Claim {
+	_, res := r.follow(newLookup(v), nil)
+	return res.Claims
+}
+
+// PortClaims finds the Gateways that want a port on the nodes' addresses.
+func (r *Reader) PortClaims() portclaim.Sites {
+	oldest := func(v fsm.View, port int32) (claim portclaim.Claim, found bool) {
+		o, _ := r.gatewaysOnly(v)
+		wants := func(l v1.Listener) bool {
+			return l.Port == port && slices.Contains([]v1.ProtocolType{v1.HTTPProtocolType, v1.HTTPSProtocolType, v1.TLSProtocolType}, l.Protocol)
+		}
+		for _, g := range o.Gateways {
+			since := g.CreationTimestamp.Time
+			if gateway.Shared(g) && o.ClassOf(g) != nil && slices.ContainsFunc(g.Spec.Listeners, wants) && (!found || since.Before(claim.Since)) {
+				claim, found = portclaim.Claim{Kind: "Gateway", Namespace: g.Namespace, Name: g.Name, Since: since}, true
+			}
+		}
+		return claim, found
+	}
+	return portclaim.Sites{Resources: []string{gateway.Classes, gateway.Gateways}, Oldest: oldest}
+}
+
+// Certificates asks ACME for the first certificate of each listener, if that is in the Gateway's namespace.
+func (r *Reader) Certificates() acmestate.Source {
+	list := func(v fsm.View) (requests []acmestate.Request, claims []acmestate.Claim) {
+		_, res := r.follow(newLookup(v), sitefeed.Ingresses(v))
+		for _, c := range slices.Concat(res.Claims, res.OwnClaims) {
+			claims = append(claims, acmestate.Claim{Namespace: c.Namespace, Host: c.Host, Since: c.Since})
+		}
+		ports := map[*v1.Gateway][]uint16{} // on which a challenge is answered
+		for g, l := range res.Ports() {
+			plain := l.Protocol == routing.HTTP
+			if (plain && l.Port == ingress.HTTPPort || !plain && l.Port == ingress.HTTPSPort) && !slices.Contains(ports[g], l.Port) {
+				ports[g] = append(ports[g], l.Port)
+			}
+		}
+		for g, l := range res.Ports() {
+			if len(l.Certificates) == 0 {
+				continue
+			}
+			if secret, local := strings.CutPrefix(l.Certificates[0], g.Namespace+"/"); local {
+				owner, _ := v.Get(keyOf(gateway.Gateways, nameOf(g)))
+				requests = append(requests, acmestate.Request{Owner: owner, Secret: secret, Hosts: strings.Fields(l.Hostname), Ports: ports[g]})
+			}
+		}
+		return requests, claims
+	}
+	return acmestate.Source{Resources: resources(namespaces, ingress.Resource, ingress.ClassResource), List: list}
+}
