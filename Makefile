@@ -69,6 +69,7 @@ help:
 	@echo 'figures           write the results of the benchmarks and of conformance into the README and docs/'
 	@echo 'torture           checks what clients see under faults, for TORTURE ($(TORTURE)) and KILLS ($(KILLS)) kills of all servers'
 	@echo "conformance       Kubernetes' own tests that match FOCUS='regexp' or that the file LIST names; the first build is long"
+	@echo "conformance-gateway  the Gateway API's tests; FOCUS='regexp' selects some, CHANNEL=experimental adds retries"
 	@echo 'fuzz              each fuzz test for FUZZTIME ($(FUZZTIME))'
 	@echo 'simulate          clusters in virtual time for HOURS ($(HOURS)) of it, or for FOR=10m, from SEED on'
 	@echo 'simulate-bugs     the same with each bug of internal/seededbugs, which it has to find'
@@ -259,6 +260,14 @@ conformance: build images kubectl test-packages suite $(if $(filter e2e/suite/qu
 # A few quick ones, on a machine that has built the suite for make conformance.
 conformance-quick:
 	@if [ -x $(SUITE)/e2e.test ]; then $(MAKE) conformance FOCUS= LIST=e2e/suite/quick.txt; fi
+
+# CHANNEL applies the official definitions of that channel over the built-in ones.
+.PHONY: conformance-gateway
+conformance-gateway: build images kubectl test-packages
+	go -C e2e/gateway test -c -vet=off -ldflags '-s -w' -o ../../bin/gateway/conformance.test .
+	go -C e2e/gateway build -ldflags '-s -w' -o ../../bin/gateway/ tool
+	go run ./e2e/gatewaysuite -version '$(VERSION)' -focus '$(FOCUS)' \
+		$(if $(CHANNEL),-definitions "$$(go list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)/config/crd/$(CHANNEL)")
 
 # go fuzzes one test at a time.
 fuzz: shim
