@@ -78,7 +78,10 @@ func (p *Proxy) dispatch(c *clientConn) (err error) {
 	if port.passthrough {
 		if hello := peekHello(c); hello != nil && p.challengeCertificate(hello) == nil {
 			c.serverName = strings.ToLower(hello.ServerName)
-			if l := port.listener(c.serverName); l != nil && l.protocol == routing.TLSPassthrough {
+			switch l := port.listener(c.serverName); {
+			case l == nil: // the Gateway API wants a closed connection, not an alert
+				return errNoListener
+			case l.protocol == routing.TLSPassthrough:
 				c.protocol = l.protocol
 				return p.serveStream(c, c)
 			}
