@@ -19,8 +19,8 @@ const maxPollInterval = 8 * time.Second
 
 // obtain takes the stored order, or a new one, from its present status to a stored certificate.
 func (a *attempt) obtain(ctx context.Context) (err error) {
-	if len(a.publisher.serving(a.issuer.secrets.view())) == 0 {
-		return errNoNode
+	if err := a.publisher.awaitAnyNode(ctx); err != nil {
+		return err
 	}
 	if a.account, err = a.issuer.account(ctx, &a.reply); err != nil {
 		return err

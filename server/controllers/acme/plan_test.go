@@ -11,10 +11,12 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/acmestate"
 	"github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 const day = 24 * time.Hour
@@ -125,7 +127,16 @@ func TestRetryAfterHeader(t *testing.T) {
 }
 
 func TestWhichHostsAreWanted(t *testing.T) {
-	v := controllertest.New(t).Store.View()
+	cluster := controllertest.New(t)
+	cluster.Put(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "leaving", DeletionTimestamp: &metav1.Time{Time: epoch}}})
+	var managed kinds.CustomObject
+	decodeErr := managed.UnmarshalJSON([]byte(`{"apiVersion":"cert-manager.io/v1","kind":"Certificate","metadata":{"name":"c","namespace":"default"},"spec":{"secretName":"managed"}}`))
+	raw, encodeErr := new(kinds.Kind).Encode(&managed)
+	results, err := cluster.Propose(t.Context(), []fsm.Op{{Verb: fsm.Create, Resource: certManagerCertificates, Namespace: "default", Name: "c", Raw: raw}})
+	if err := errors.Join(decodeErr, encodeErr, err); err != nil || results[0].Err != nil {
+		t.Fatal(err, results)
+	}
+	v := cluster.Store.View()
 	other := acmestate.Source{List: func(fsm.View) ([]acmestate.Request, []acmestate.Claim) {
 		return nil, []acmestate.Claim{{Namespace: "other", Host: "old.test"}, {Namespace: "other", Host: "*.zone.test"},
 			{Namespace: "other", Host: "a.test", Since: epoch.Add(day)}, {Namespace: "other", Host: "*.one.test", SingleLabel: true}}
@@ -153,6 +164,8 @@ func TestWhichHostsAreWanted(t *testing.T) {
 		"issuer":         {annotating("cert-manager.io/issuer", "ca"), ""},
 		"cluster issuer": {annotating("cert-manager.io/cluster-issuer", "ca"), ""},
 		"default issuer": {annotating("kubernetes.io/tls-acme", "true"), ""},
+		"Certificate":    {func(r *request) { r.Secret = "managed" }, ""},
+		"terminating":    {func(r *request) { r.Owner.Namespace = "leaving" }, ""},
 		"opted out":      {annotating("holt.dev/acme", "false"), ""},
 	} {
 		r := request{Owner: &fsm.Object{Key: fsm.Key{Namespace: "default"}, Value: site("a")}, Secret: "tls",

@@ -24,6 +24,8 @@ const (
 	// nodeTimeout bounds one request to a node. The list of serving nodes is read again after it.
 	nodeTimeout   = 2 * time.Second
 	parallelNodes = 64
+	// openTimeout lets the nodes open their ports for the cluster's first site.
+	openTimeout = 10 * time.Second
 )
 
 var errNoNode = obstacle{"NoServingNode", "No node serves sites, so no node can answer the CA. Run holt status."}
@@ -88,6 +90,17 @@ func (p *publisher) edit(ctx context.Context, change func(entries map[string][]b
 		return nil
 	}
 	return p.secrets.put(ctx, s)
+}
+
+func (p *publisher) awaitAnyNode(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	for len(p.serving(p.secrets.view())) == 0 {
+		if sleep(ctx, pollInterval) != nil {
+			return errNoNode
+		}
+	}
+	return nil
 }
 
 // awaitNodes waits for the nodes that serve now. A node that dies meanwhile drops out, and a new node is added.

@@ -57,7 +57,7 @@ func Run(ctx context.Context, cfg Config) {
 	cfg.Log = cfg.Log.With("controller", component)
 	store := secrets{cfg.Store.View, cfg.Writer}
 	l := &loop{cfg: cfg, secrets: store, publisher: &publisher{secrets: store, serving: cfg.Serving, confirm: cfg.Confirm},
-		attempts: newPool(), resources: []string{certManagerCertificates}, entries: map[fsm.Key]*entry{}}
+		attempts: newPool(), resources: []string{certManagerCertificates, "namespaces"}, entries: map[fsm.Key]*entry{}}
 	for _, source := range cfg.Sources {
 		l.resources = append(l.resources, source.Resources...)
 	}

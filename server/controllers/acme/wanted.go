@@ -51,7 +51,7 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 		requests[i], list = source.List(v)
 		claims[i] = indexClaims(list)
 	}
-	all, foreign := map[fsm.Key]*wanted{}, certManagerSecrets(v)
+	all, skipped := map[fsm.Key]*wanted{}, certManagerSecrets(v)
 	for i, source := range sources {
 		arbitrated := -1
 		if source.Arbitrated {
@@ -59,8 +59,8 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 		}
 		for _, r := range requests[i] {
 			key := acmestate.RecordKey(r.Owner.Namespace, r.Secret)
-			if hasOtherIssuer(r.Owner.Value.GetAnnotations()) {
-				foreign = append(foreign, key)
+			if hasOtherIssuer(r.Owner.Value.GetAnnotations()) || terminating(v, r.Owner.Namespace) {
+				skipped = append(skipped, key)
 			}
 			if all[key] == nil {
 				all[key] = &wanted{secret: fsm.Key{Resource: "secrets", Namespace: r.Owner.Namespace, Name: r.Secret},
@@ -69,7 +69,7 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 			all[key].add(r, s, func(host string) bool { return claimedByOther(claims, arbitrated, r.Owner.Namespace, host) })
 		}
 	}
-	for _, key := range foreign {
+	for _, key := range skipped {
 		delete(all, key)
 	}
 	return all
@@ -110,6 +110,12 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, taken func(host 
 			w.hosts, w.challenges = slices.Insert(w.hosts, at, host), challenges
 		}
 	}
+}
+
+// terminating reports whether the namespace is being deleted. Its Secrets may go before its sites.
+func terminating(v fsm.View, namespace string) bool {
+	o, ok := v.Get(fsm.Key{Resource: "namespaces", Name: namespace})
+	return ok && o.Value.GetDeletionTimestamp() != nil
 }
 
 func hasOtherIssuer(annotations map[string]string) bool {
