@@ -75,9 +75,13 @@ func staticBand(size, divisor, most uint64) uint64 {
 	return min(max(least, size/divisor), most)
 }
 
-// sample tries a few random numbers of the dynamic band.
+// sample tries a few random numbers of the dynamic band, or all numbers of a small band.
 func (b bands) sample(free func(i uint64) bool) bool {
-	for range min(b.size-b.static, 32) {
+	const tries = 32
+	if b.size-b.static <= tries {
+		return b.scanDynamic(free)
+	}
+	for range tries {
 		if free(b.static + rand.Uint64N(b.size-b.static)) {
 			return true
 		}
