@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -49,6 +48,7 @@ type Announcer struct {
 	sockets   sockets
 	contact   contact
 	ticked    time.Time
+	placed    chan []placement // nil unless place is running
 }
 
 // address is one address of a Service.
@@ -92,6 +92,11 @@ func (a *Announcer) Run(ctx context.Context) {
 			if ad := a.addresses[r.message.Target]; ad != nil && ad.election != nil && ad.link == r.link {
 				ad.election.receive(r.message)
 			}
+		case placements := <-a.placed:
+			a.placed = nil
+			for _, p := range placements {
+				a.refresh(p)
+			}
 		case <-tick:
 			tick = nil
 			a.tick(ctx, time.Now())
@@ -106,6 +111,9 @@ func (a *Announcer) Run(ctx context.Context) {
 	}
 	a.sockets.readers.Wait()
 	a.contact.wait()
+	if a.placed != nil {
+		<-a.placed
+	}
 }
 
 func (a *Announcer) update(entry servicefeed.Entry) {
@@ -136,16 +144,13 @@ func (a *Announcer) update(entry servicefeed.Entry) {
 }
 
 func (a *Announcer) tick(ctx context.Context, now time.Time) {
-	own, nodes := a.cfg.Own(), sync.OnceValue(a.cfg.Nodes)
+	a.placeDue(now)
+	own := a.cfg.Own()
 	stalled := now.Sub(a.ticked) > takeAfter*tickInterval // another node may have taken over
 	a.ticked = now
 	var elections []*election
 	inFront := false
 	for ip, ad := range a.addresses {
-		if now.After(ad.refresh) {
-			ad.refresh = now.Add(refreshInterval + rand.N(refreshInterval))
-			a.refresh(ip, ad, nodes())
-		}
 		e := ad.election
 		if e == nil {
 			continue
@@ -163,18 +168,34 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 	tickAll(elections, a.contact.poll(ctx, now, inFront))
 }
 
-// refresh follows changes of the node's interfaces and of the other nodes.
-func (a *Announcer) refresh(ip netip.Addr, ad *address, nodes []*corev1.Node) {
-	rank := ad.candidates.rank(a.cfg.Node, nodes)
-	link, source, err := route(ip)
-	if err == nil && (ad.election == nil || link != ad.link) {
+// placeDue starts to follow changes of the node's interfaces and of the other nodes.
+func (a *Announcer) placeDue(now time.Time) {
+	var due []candidates
+	for _, ad := range a.addresses {
+		if a.placed == nil && now.After(ad.refresh) {
+			due, ad.refresh = append(due, ad.candidates), now.Add(refreshInterval+rand.N(refreshInterval))
+		}
+	}
+	if len(due) > 0 {
+		placed := make(chan []placement, 1)
+		a.placed = placed
+		go func() { placed <- place(due, a.cfg.Node, a.cfg.Nodes()) }()
+	}
+}
+
+func (a *Announcer) refresh(p placement) {
+	ip, ad, err := p.address, a.addresses[p.address], p.err
+	if ad == nil {
+		return
+	}
+	if err == nil && (ad.election == nil || p.link != ad.link) {
 		a.leave(ad)
-		err = a.enter(ip, ad, link)
+		err = a.enter(ip, ad, p.link)
 	}
 	switch {
 	case err == nil:
-		ad.election.source, ad.election.rank, ad.failure = source, rank, ""
-	case err.Error() != ad.failure && rank < frontRanks:
+		ad.election.source, ad.election.rank, ad.failure = p.source, p.rank, ""
+	case err.Error() != ad.failure && p.rank < frontRanks:
 		ad.failure = err.Error()
 		a.log.Warn("this node cannot announce the address of a load balancer", "address", ip, "error", err)
 		a.cfg.Record(ad.service, corev1.EventTypeWarning, "CannotAnnounce",

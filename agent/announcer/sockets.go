@@ -2,33 +2,11 @@ package announcer
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"net/netip"
 	"sync"
 	"time"
 
-	"github.com/vishvananda/netlink"
-
 	"github.com/holt-project/holt/internal/neighbor"
 )
-
-// route returns the link by which the node would reach the address, and the node's own address there.
-func route(address netip.Addr) (link neighbor.Link, source netip.Addr, err error) {
-	routes, err := netlink.RouteGet(address.AsSlice())
-	if err != nil {
-		return link, source, fmt.Errorf("finding the route to it: %w", err)
-	}
-	if len(routes) == 0 || routes[0].Src == nil {
-		return link, source, errors.New("the node has no address of its family")
-	}
-	device, err := netlink.LinkByIndex(routes[0].LinkIndex)
-	if err == nil {
-		link, err = neighbor.LinkOf(device, address)
-	}
-	source, _ = netip.AddrFromSlice(routes[0].Src)
-	return link, source.Unmap(), err
-}
 
 // received is a message with the link that it came by.
 type received struct {

@@ -1,0 +1,47 @@
+package announcer
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/neighbor"
+)
+
+// route returns the link by which the node would reach the address, and the node's own address there.
+func route(address netip.Addr) (link neighbor.Link, source netip.Addr, err error) {
+	routes, err := netlink.RouteGet(address.AsSlice())
+	if err != nil {
+		return link, source, fmt.Errorf("finding the route to it: %w", err)
+	}
+	if len(routes) == 0 || routes[0].Src == nil {
+		return link, source, errors.New("the node has no address of its family")
+	}
+	device, err := netlink.LinkByIndex(routes[0].LinkIndex)
+	if err == nil {
+		link, err = neighbor.LinkOf(device, address)
+	}
+	source, _ = netip.AddrFromSlice(routes[0].Src)
+	return link, source.Unmap(), err
+}
+
+// placement is where and at which rank the node competes for an address.
+type placement struct {
+	address, source netip.Addr
+	link            neighbor.Link
+	rank            int
+	err             error
+}
+
+// place runs beside the elections, because the kernel may keep a request for a route waiting while it removes links.
+func place(all []candidates, node string, nodes []*corev1.Node) (placements []placement) {
+	for _, c := range all {
+		p := placement{address: c.address, rank: c.rank(node, nodes)}
+		p.link, p.source, p.err = route(c.address)
+		placements = append(placements, p)
+	}
+	return placements
+}
