@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -80,6 +81,14 @@ func CreateOps(reg *kinds.Registry, now time.Time) ([]fsm.Op, error) {
 			return nil, err
 		}
 	}
-	err = add(gateway.Classes, class())
+	// With its status the class needs no write, which would read its schema.
+	c, status := class(), gateway.ClassStatus(&v1.GatewayClass{ObjectMeta: metav1.ObjectMeta{Generation: 1}}, all[0].Annotations)
+	for i := range status.Conditions {
+		status.Conditions[i].LastTransitionTime = created
+	}
+	if c.Edit()["status"], err = runtime.DefaultUnstructuredConverter.ToUnstructured(&status); err != nil {
+		return nil, err
+	}
+	err = add(gateway.Classes, c)
 	return ops, err
 }

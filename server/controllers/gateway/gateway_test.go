@@ -48,6 +48,7 @@ func newFixture(t *testing.T) *fixture {
 		return nil
 	}
 	f.loops = f.c.Loops(New(Config{Kinds: f.c.Kinds, Reader: &f.reader}), loadbalancer.New(loadbalancer.Config{}))
+	f.c.Idle(f.loops...) // a new cluster needs no write
 	return f
 }
 
@@ -168,8 +169,11 @@ func TestOlderDefinitionCausesNoEndlessWrites(t *testing.T) {
 	f.check(err)
 	delete(d.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties["status"].Properties, "supportedFeatures")
 	f.c.Put(d)
+	d = controllertest.Get[*apiextensionsv1.CustomResourceDefinition](f.c, kinds.PublicName(gateway.HTTPRoutes))
+	d.Annotations["gateway.networking.k8s.io/bundle-version"] = "v1.2.0"
+	f.c.Put(d)
 	f.settle()
-	if s := f.reader.objects(f.c.Store.View()).Classes[0].Status; !meta.IsStatusConditionTrue(s.Conditions, "Accepted") || len(s.SupportedFeatures) > 0 {
+	if s := f.reader.objects(f.c.Store.View()).Classes[0].Status; !meta.IsStatusConditionFalse(s.Conditions, "SupportedVersion") || len(s.SupportedFeatures) > 0 {
 		t.Errorf("status: %+v", s)
 	}
 }
