@@ -144,6 +144,7 @@ func (o options) test(ctx context.Context, c *harness.Cluster, pattern string) (
 		filepath.Join(o.suite, "e2e.test"), "--",
 		"-kubeconfig=" + c.Local.Kubeconfig(), "-kubectl-path=" + c.Programs().Kubectl, "-provider=skeleton",
 		"-report-dir=" + o.out, "-e2e-output-dir=" + o.out, "-disable-log-dump",
+		fmt.Sprint("-num-nodes=", o.size.Agents), // of parallel processes, only the first counts the nodes itself
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(o.suite, "ginkgo"), append(args, o.flags...)...)
 	cmd.Stdout, cmd.Stderr = output, output
