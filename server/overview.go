@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -61,6 +62,7 @@ func describeServers(ctx context.Context, members []consensus.Observed, peers ht
 		})
 	}
 	wg.Wait()
+	slices.SortFunc(servers, func(a, b overview.Server) int { return cmp.Compare(a.Name, b.Name) })
 	return servers
 }
 
