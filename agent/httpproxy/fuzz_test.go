@@ -20,6 +20,7 @@ import (
 func FuzzPath(f *testing.F) {
 	f.Add("/a//%2e%2e/b%2F%2fc/.", "/x/$2?q=$1")
 	f.Add("/a../%0a", "/%2$2")
+	f.Add("/a?b", "")
 	m := compileMatch(&routing.Match{PathType: routing.PathRegex, Path: "^/(.?)(.*)"})
 	f.Fuzz(func(t *testing.T, escaped, template string) {
 		p, ok := parsePath(escaped)

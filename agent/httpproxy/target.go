@@ -44,7 +44,7 @@ type requestPath struct {
 
 // parsePath resolves dot segments. It refuses paths in which only some backends would see a dot segment.
 func parsePath(escaped string) (requestPath, bool) {
-	if !strings.HasPrefix(escaped, "/") || !validTarget(escaped) {
+	if !strings.HasPrefix(escaped, "/") || strings.Contains(escaped, "?") || !validTarget(escaped) {
 		return requestPath{}, false
 	}
 	decoded, err := url.PathUnescape(escaped)
