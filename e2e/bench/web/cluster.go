@@ -16,10 +16,13 @@ import (
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/client"
 )
 
 const applies = 10
@@ -80,8 +83,18 @@ func ingress(host string) *networkingv1.Ingress {
 	}
 }
 
+// store creates an object, also if a busy machine makes the leader change.
+func store(ctx context.Context, c *harness.Cluster, resource schema.GroupVersionResource, object client.Object) error {
+	return harness.Await(ctx, object.GetName()+" is created", func(ctx context.Context) error {
+		if err := c.API.Create(ctx, resource, object); !apierrors.IsAlreadyExists(err) {
+			return err
+		}
+		return nil
+	})
+}
+
 func createIngress(ctx context.Context, c *harness.Cluster, in *networkingv1.Ingress) error {
-	return c.API.Create(ctx, networkingv1.SchemeGroupVersion.WithResource("ingresses"), in)
+	return store(ctx, c, networkingv1.SchemeGroupVersion.WithResource("ingresses"), in)
 }
 
 func apply(ctx context.Context, c *harness.Cluster, dir string, in *networkingv1.Ingress) error {
@@ -105,7 +118,7 @@ func createSites(ctx context.Context, c *harness.Cluster, dir string) error {
 			}
 			in, keyAt := ingress(hostName(site)), bytes.LastIndex(both, []byte("-----BEGIN"))
 			in.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{in.Name}, SecretName: in.Name}}
-			return errors.Join(c.API.Create(ctx, corev1.SchemeGroupVersion.WithResource("secrets"), &corev1.Secret{
+			return errors.Join(store(ctx, c, corev1.SchemeGroupVersion.WithResource("secrets"), &corev1.Secret{
 				TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: in.ObjectMeta, Type: corev1.SecretTypeTLS,
 				Data: map[string][]byte{corev1.TLSCertKey: both[:keyAt], corev1.TLSPrivateKeyKey: both[keyAt:]},
 			}), createIngress(ctx, c, in))
