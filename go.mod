@@ -2,9 +2,6 @@ module github.com/holt-project/holt
 
 go 1.26.6
 
-// The Gateway API asks for this version, but its types do not use the module. Holt keeps the version of Kubernetes.
-exclude github.com/google/gnostic-models v0.7.1
-
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/containerd/containerd/v2 v2.4.2
@@ -12,7 +9,7 @@ require (
 	github.com/fxamacker/cbor/v2 v2.9.4
 	github.com/go-jose/go-jose/v4 v4.1.8
 	github.com/godbus/dbus/v5 v5.2.2
-	github.com/google/gnostic-models v0.7.0
+	github.com/google/gnostic-models v0.7.1
 	github.com/google/go-cmp v0.7.0
 	github.com/google/go-containerregistry v0.22.1
 	github.com/google/nftables v0.3.0
