@@ -88,6 +88,9 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	defer release()
+	if err := kernel.SaveForwarding(cfg.RunDir); err != nil {
+		cfg.Log.Warn("holt reset will leave IP forwarding on", "error", err)
+	}
 	a := &agent{Config: cfg, wanted: newSignal(), nodes: newSignal(), own: newSignal(), subnet: newSignal(),
 		folders: newSignal(), mirrors: newSignal(), hostPorts: newSignal(), synced: make(chan struct{})}
 	a.inherited = fdstore.Take()

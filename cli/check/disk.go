@@ -1,0 +1,109 @@
+package check
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/cli/machine"
+)
+
+const (
+	// slowSync is etcd's advice for a Raft log.
+	slowSync = 10 * time.Millisecond
+	// syncLimit is how long the measurement may hang.
+	syncLimit = 10 * time.Second
+)
+
+func disks(c *checker) {
+	for _, r := range c.roles() {
+		dir := r.Path("")
+		if dir == "" {
+			c.add(Warning, "the "+r.Name+"'s data folder is not known in this network namespace", "give --"+r.Name+"-data-dir")
+			continue
+		}
+		for !machine.Exists(dir) {
+			dir = filepath.Dir(dir)
+		}
+		var stat unix.Statfs_t
+		if err := unix.Statfs(dir+"/", &stat); err != nil {
+			c.add(Failure, fmt.Sprintf("%s: %v", dir, err), "give the "+r.Name+" another --data-dir")
+			continue
+		}
+		fileSystem(c, r.Name, dir, stat)
+		if r.Name != machine.Server {
+			continue
+		}
+		const remedy = "put the server's --data-dir on a local SSD"
+		switch took, err := syncLatency(dir); {
+		case err != nil:
+			c.add(Warning, fmt.Sprintf("the sync latency in %s is not known: %v", dir, err), remedy)
+		case took > slowSync:
+			c.add(Warning, fmt.Sprintf("a sync in %s takes up to %s, and each write to the API waits for one", dir, took), remedy)
+		default:
+			c.add(OK, fmt.Sprintf("a sync in %s takes up to %s", dir, took), "")
+		}
+	}
+}
+
+func fileSystem(c *checker, role, dir string, stat unix.Statfs_t) {
+	move := "give the " + role + " a --data-dir on a local disk with ext4 or XFS"
+	switch agent := role == machine.Agent; {
+	case stat.Flags&unix.ST_RDONLY != 0:
+		c.add(Failure, dir+" is read-only", move)
+	case agent && stat.Flags&unix.ST_NOEXEC != 0:
+		c.add(Failure, dir+" is mounted with noexec, so the shim cannot start", move)
+	case agent && (stat.Type == unix.OVERLAYFS_SUPER_MAGIC || stat.Type == unix.NFS_SUPER_MAGIC):
+		c.add(Failure, dir+" is on overlayfs or NFS, which cannot hold containers' writes", move)
+	case stat.Type == unix.TMPFS_MAGIC:
+		c.add(Warning, dir+" is in memory, so a reboot loses the "+role+"'s data", move)
+	}
+	switch free := stat.Bavail * uint64(stat.Bsize); {
+	case stat.Blocks == 0: // the file system does not tell
+	case stat.Bfree == 0 || stat.Files > 0 && stat.Ffree == 0:
+		c.add(Failure, dir+" has no free blocks or inodes", "free some space, or "+move)
+	case free < 1<<30 || role == machine.Agent && stat.Bavail < stat.Blocks/100*15:
+		c.add(Warning, fmt.Sprintf("%s has only %d MiB (%d%%) free for the %s", dir, free>>20, 100*stat.Bavail/stat.Blocks, role),
+			"free some space: an agent evicts pods before the disk is full")
+	}
+}
+
+// syncLatency returns the 90th percentile of small appends, as Raft's log makes them.
+func syncLatency(dir string) (time.Duration, error) {
+	var took []time.Duration
+	measure := func() error {
+		f, err := os.OpenFile(dir, unix.O_TMPFILE|os.O_WRONLY, 0o600)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		for sum := time.Duration(0); len(took) < 50 && sum < time.Second; sum += took[len(took)-1] {
+			start := time.Now()
+			if _, err := f.Write(make([]byte, 4096)); err != nil {
+				return err
+			}
+			if err := f.Sync(); err != nil {
+				return err
+			}
+			took = append(took, time.Since(start))
+		}
+		return nil
+	}
+	done := make(chan error, 1)
+	go func() { done <- measure() }()
+	select {
+	case err := <-done:
+		if err != nil {
+			return 0, err
+		}
+		slices.Sort(took)
+		return took[len(took)*9/10].Round(time.Microsecond), nil
+	case <-time.After(syncLimit):
+		return 0, errors.New("the disk does not answer")
+	}
+}

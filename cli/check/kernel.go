@@ -1,0 +1,97 @@
+package check
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holt-project/holt/internal/kernel"
+)
+
+const releaseFile = "/proc/sys/kernel/osrelease"
+
+func olderThan(release string, major, minor int) bool {
+	have := make([]int, 2)
+	_, err := fmt.Sscanf(release, "%d.%d", &have[0], &have[1])
+	return err == nil && slices.Compare(have, []int{major, minor}) < 0
+}
+
+func systemCalls(c *checker) {
+	if err := kernel.Check(slog.New(slog.DiscardHandler)); err != nil {
+		c.add(Failure, err.Error(), "install a newer kernel, as of Debian 12, Ubuntu 22.04 or RHEL 9")
+	} else if release := c.read(releaseFile); olderThan(release, 5, 19) {
+		c.add(Warning, "Linux "+release+" may not run pods with hostUsers: false", "boot Linux 5.19 or newer if you need such pods")
+	}
+}
+
+// modules reads the lists of the kernel's package, because a trial would load the modules.
+func modules(c *checker) {
+	dir := "/lib/modules/" + c.read(releaseFile)
+	builtin, loadable := c.read(dir+"/modules.builtin"), c.read(dir+"/modules.dep")
+	if builtin == "" || loadable == "" {
+		return
+	}
+	for _, name := range strings.Fields("overlay veth nf_tables nft_tproxy nft_socket nft_fib_inet nft_reject_inet nft_ct nft_masq vxlan") {
+		if file := "/" + name + ".ko"; strings.Contains(builtin, file) || strings.Contains(loadable, file) || c.has("/sys/module/"+name) {
+			continue
+		}
+		level := Failure
+		if name == "vxlan" { // only the overlay needs it
+			level = Warning
+		}
+		c.add(level, "the kernel lacks the module "+name, "install linux-modules-extra or kernel-modules-extra, or a generic kernel")
+	}
+}
+
+func cgroups(c *checker) {
+	var have []string
+	for _, mount := range c.rows("/proc/self/mounts", 4) {
+		switch options := strings.Split(mount[3], ","); {
+		case options[0] != "rw":
+		case mount[2] == "cgroup":
+			have = append(have, options...)
+		case mount[2] == "cgroup2":
+			have = append(append(have, "rw"), strings.Fields(c.read(mount[1]+"/cgroup.controllers"))...)
+		}
+	}
+	if len(have) == 0 {
+		c.add(Failure, "no writable cgroup hierarchy is mounted", "mount -t cgroup2 none /sys/fs/cgroup")
+		return
+	}
+	for _, name := range []string{"cpu", "memory", "pids"} {
+		if !slices.Contains(have, name) {
+			c.add(Failure, "the controller "+name+" is missing",
+				fmt.Sprintf("boot without cgroup_disable=%s; on a Raspberry Pi add cgroup_enable=%s to cmdline.txt", name, name))
+		}
+	}
+}
+
+func swap(c *checker) {
+	if len(c.rows("/proc/swaps", 1)) < 2 {
+		return
+	}
+	if slices.Contains(strings.Fields(c.read("/proc/cmdline")), "swapaccount=0") {
+		c.add(Warning, "swap is on and not accounted, so memory limits may not hold", "boot without swapaccount=0, or run swapoff -a")
+	}
+	if olderThan(c.read(releaseFile), 6, 4) {
+		c.add(Warning, "swap is on, and before Linux 6.4 volumes with secrets can reach it", "encrypt the swap, or run swapoff -a and remove it from /etc/fstab")
+	}
+}
+
+func limits(c *checker) {
+	var kib int
+	if _, err := fmt.Sscanf(c.read("/proc/meminfo"), "MemTotal: %d", &kib); err == nil && c.server && kib < 900<<10 {
+		c.add(Warning, fmt.Sprintf("%d MiB of memory leave little for pods beside a server", kib>>10), "add memory, or lower the agent's system-reserved")
+	}
+	if n, err := strconv.Atoi(c.read("/proc/sys/fs/inotify/max_user_instances")); err == nil && n < 128 {
+		c.add(Warning, fmt.Sprintf("all pods of one user share %d inotify instances", n), "sysctl fs.inotify.max_user_instances=1024")
+	}
+}
+
+func selinux(c *checker) {
+	if c.read("/sys/fs/selinux/enforce") == "1" {
+		c.add(Warning, "SELinux enforces, but Holt sets no labels, so it does not confine pods", "if pods fail, look for denials with ausearch -m avc")
+	}
+}

@@ -1,0 +1,121 @@
+package check
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/firewall"
+)
+
+// ranges returns the ranges of the cluster that the agent has joined, or else the ranges of the server's settings.
+func ranges(c *checker) (pods, services dualstack.Prefixes) {
+	if cluster := c.machine.Grant().Cluster; cluster.ClusterCIDR.IsValid() {
+		return cluster.ClusterCIDRs(), cluster.ServiceCIDRs()
+	}
+	s := c.machine.Server.Settings
+	return parseList(s["cluster-cidr"], netip.ParsePrefix), parseList(s["service-cidr"], netip.ParsePrefix)
+}
+
+// parseList returns the valid values between the commas.
+func parseList[T any](list string, parse func(string) (T, error)) []T {
+	var values []T
+	for text := range strings.SplitSeq(list, ",") {
+		if value, err := parse(strings.TrimSpace(text)); err == nil {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+func configuredAddresses(c *checker) []netip.Addr {
+	return slices.Compact(parseList(c.machine.Server.Settings["bind"]+","+c.machine.Agent.Settings["node-ip"], netip.ParseAddr))
+}
+
+func routes(c *checker) {
+	pods, services := ranges(c)
+	hasDefault := false
+	for _, r := range c.network.Routes {
+		to, err := netip.ParsePrefix(r.Dst.String())
+		ownLink := slices.ContainsFunc(c.network.Links, func(l netlink.Link) bool { return l.Attrs().Index == r.LinkIndex && machine.IsAgentLink(l) })
+		switch {
+		case err != nil || r.Protocol == machine.RouteProtocol || r.Table == unix.RT_TABLE_LOCAL || ownLink:
+		case c.agent && r.Table == machine.RouteTable:
+			c.add(Failure, fmt.Sprintf("routing table %d has another program's route to %s", r.Table, to), "move that route to another table")
+		case to.Bits() <= 1: // VPNs split the default route in halves
+			hasDefault = true
+		case slices.ContainsFunc(slices.Concat(pods, services), to.Overlaps):
+			c.add(Warning, fmt.Sprintf("the route to %s overlaps the ranges of pods %v or Services %v", to, pods, services),
+				"remove the route, or begin the cluster with another --cluster-cidr and --service-cidr")
+		}
+	}
+	addresses := configuredAddresses(c)
+	if !hasDefault && len(addresses) == 0 {
+		c.add(Warning, "there is no default route to take the machine's address from", "give the address with --bind (server) or --node-ip (agent)")
+	}
+	for _, ip := range addresses {
+		if !ip.IsLoopback() && !slices.ContainsFunc(c.network.Addresses, func(a netlink.Addr) bool { return a.IP.Equal(ip.AsSlice()) }) {
+			c.add(Failure, fmt.Sprintf("no link has the configured address %s", ip), "give the machine that address for good, or correct --bind or --node-ip")
+		}
+	}
+	for _, link := range []string{"lo", "default"} {
+		if c.agent && pods.For(netip.IPv6Loopback()).IsValid() && c.read("/proc/sys/net/ipv6/conf/"+link+"/disable_ipv6") != "0" {
+			c.add(Failure, "the cluster uses IPv6, which is off for "+link, "sysctl net.ipv6.conf."+link+".disable_ipv6=0, and boot without ipv6.disable=1")
+		}
+	}
+}
+
+func firewalls(c *checker) {
+	pods, services := ranges(c)
+	for _, sources := range pods {
+		name := "pods"
+		if sources.Addr().Is6() {
+			name += "6"
+		}
+		found, err := firewall.Inspect(firewall.Traffic{Name: name, Interface: "holt*", Sources: sources, Local: services.For(sources.Addr())})
+		if err != nil {
+			c.add(Warning, err.Error(), "modprobe nf_tables")
+		}
+		for _, chain := range found.Closed {
+			c.add(Warning, fmt.Sprintf("the chain %q drops what no rule allows", chain), "make sure that it allows "+portList(c)+"; see docs/ports.md")
+		}
+		if !c.agent {
+			continue
+		}
+		for _, b := range found.Blocked {
+			c.add(Warning, fmt.Sprintf("the chain %q seems to drop the traffic of pods", b.Chain), b.Command)
+		}
+		for _, chain := range found.Opened {
+			c.add(OK, fmt.Sprintf("the agent opens the chain %q for pods", chain), "")
+		}
+	}
+}
+
+func resolvers(c *checker) {
+	file := c.machine.Agent.Settings["resolv-conf"]
+	remedy := "name a working name server there, or give the agent another --resolv-conf"
+	_, services := ranges(c)
+	found := false
+	for _, row := range c.rows(file, 2) {
+		server, err := netip.ParseAddr(row[1])
+		if row[0] != "nameserver" || err != nil {
+			continue
+		}
+		found = true
+		if services.For(server).Contains(server) {
+			c.add(Warning, fmt.Sprintf("%s names %s of the Service range, so queries would loop", file, server), remedy)
+		}
+		if server.IsLoopback() && !slices.ContainsFunc(listeners(c, "udp"), func(l listener) bool { return l.at.Port() == 53 }) {
+			c.add(Warning, fmt.Sprintf("%s names %s, but nothing listens on port 53", file, server), remedy)
+		}
+	}
+	if !found {
+		c.add(Warning, file+" has no name server, so names outside the cluster do not resolve", remedy)
+	}
+}

@@ -1,0 +1,120 @@
+package check
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/agent/image"
+)
+
+func configuration(c *checker) {
+	for _, r := range c.roles() {
+		if r.Err != nil {
+			c.add(Failure, r.Err.Error(), "correct it; holt "+r.Name+" --help lists the settings")
+		}
+	}
+	if err := image.CheckRegistries(c.machine.Agent.Settings["registries"]); c.agent && err != nil {
+		c.add(Failure, err.Error(), "correct the file of registries; see docs/images.md")
+	}
+	name := cmp.Or(c.machine.Agent.Settings["name"], c.machine.Server.Settings["name"], strings.ToLower(c.read("/proc/sys/kernel/hostname")))
+	if len(validation.IsDNS1123Subdomain(name)) > 0 || strings.HasPrefix(name, "localhost") {
+		c.add(Warning, fmt.Sprintf("the name %q is not valid or not unique", name), "give --name with lower-case letters, digits and hyphens")
+	}
+}
+
+func processes(c *checker) {
+	for _, r := range c.machine.Roles() {
+		if r.PID != 0 {
+			c.add(OK, fmt.Sprintf("the %s runs as process %d", r.Name, r.PID), "")
+		} else {
+			c.add(Warning, "the "+r.Name+" does not run", "start its unit; journalctl -u 'holt@*' tells why it ended")
+		}
+		switch _, cert, err := r.Identity(); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			c.add(Failure, "the certificate in "+r.Path("tls")+" cannot be read", "restore the folder, or run holt reset and join again")
+		case time.Now().Before(cert.NotBefore) || time.Now().After(cert.NotAfter):
+			// An install with a new token cures it, so it must not stop the install.
+			c.add(Warning, fmt.Sprintf("the %s's certificate is valid only from %s to %s", r.Name, cert.NotBefore, cert.NotAfter),
+				"set the clock, or join again with a token of holt token create")
+		}
+	}
+}
+
+func clock(c *checker) {
+	var state unix.Timex // without modes the call only reads
+	if _, err := unix.Adjtimex(&state); err != nil || state.Status&unix.STA_UNSYNC != 0 {
+		c.add(Warning, "the clock is not synchronized; certificates, tokens and CronJobs depend on it", "timedatectl set-ntp true, or install chrony")
+	}
+}
+
+// programs returns the names of all processes. The kernel cuts them to 15 characters.
+func programs(c *checker) []string {
+	var names []string
+	for _, file := range c.glob("/proc/[0-9]*/comm") {
+		names = append(names, c.read(file))
+	}
+	return names
+}
+
+func systemd(c *checker) {
+	if !c.machine.Agent.Present { // the install adds the drop-ins
+		return
+	}
+	running := programs(c)
+	for _, d := range []struct{ process, name, effect string }{
+		{"systemd-logind", "logind", "logind gives pods only 5 s at a shutdown"},
+		{"systemd-network", "networkd", "a restart of networkd removes Holt's routes until the agent repairs them"},
+	} {
+		file := "/systemd/" + d.name + ".conf.d/holt.conf"
+		if slices.Contains(running, d.process) && !c.has("/etc"+file) && !c.has("/usr/lib"+file) {
+			c.add(Warning, d.effect, "run install.sh, or copy packaging/"+d.name+"/holt.conf to /etc"+file)
+		}
+	}
+}
+
+func engines(c *checker) {
+	running := programs(c)
+	for _, name := range []string{"kubelet", "kubelite", "k3s", "k3s-server", "k3s-agent", "rke2", "k0s", "kube-proxy"} {
+		if slices.Contains(running, name) {
+			c.add(Warning, name+" runs; another Kubernetes competes for ports, address ranges and memory", "uninstall it, unless it runs in a container")
+		}
+	}
+	for _, name := range []string{"dockerd", "containerd", "crio", "conmon", "lxd", "incusd"} {
+		if slices.Contains(running, name) {
+			c.add(Warning, name+" runs; Holt works beside it, but does not count its containers", "raise the agent's system-reserved by what they use")
+		}
+	}
+}
+
+func cloud(c *checker) {
+	var dmi string
+	for _, file := range []string{"sys_vendor", "product_name", "bios_version", "chassis_asset_tag"} {
+		dmi += strings.ToLower(c.read("/sys/class/dmi/id/"+file)) + "\n"
+	}
+	for _, known := range []struct{ mark, name string }{
+		{"amazon", "AWS"}, {"7783-7084-3265-9085-8269-3286-77", "Azure"}, {"google compute engine", "Google Cloud"}, {"openstack", "OpenStack"},
+		{"hetzner", "Hetzner"}, {"digitalocean", "DigitalOcean"}, {"oraclecloud", "Oracle Cloud"}, {"alibaba cloud", "Alibaba Cloud"},
+		{"scaleway", "Scaleway"}, {"vultr", "Vultr"}, {"linode", "Linode"},
+	} {
+		if !strings.Contains(dmi, known.mark) {
+			continue
+		}
+		c.add(Warning, known.name+" may filter traffic outside this machine", "allow "+portList(c)+" between the machines; see docs/ports.md")
+		if c.machine.Agent.Settings["overlay"] == "never" {
+			c.add(Warning, known.name+" may drop packets with pod addresses", "set overlay: auto, or turn off the cloud's check of source addresses")
+		}
+		if s := c.machine.Server.Settings; s["virtual-ip"] != "" || s["load-balancer-range"] != "" {
+			c.add(Warning, known.name+" may not move a virtual IP or a load balancer's address by ARP", "use the cloud's load balancer, and --tls-san")
+		}
+		return
+	}
+}

@@ -1,0 +1,76 @@
+package machine
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+const userAgent = "holt"
+
+// Identity returns the role's credentials. The error is fs.ErrNotExist if the role has not joined a cluster.
+func (r Role) Identity() (pki.Identity, *x509.Certificate, error) {
+	if r.Path("tls") == "" {
+		return pki.Identity{}, nil, fs.ErrNotExist
+	}
+	id, err := pki.LoadIdentity(r.Path("tls"))
+	if err != nil {
+		return id, nil, err
+	}
+	cert, err := pki.ParseCertificate(id.CertPEM)
+	return id, cert, err
+}
+
+// NameIn returns the name of the server or the Node that a certificate is for.
+func NameIn(cert *x509.Certificate) string {
+	return cert.Subject.CommonName[strings.LastIndex(cert.Subject.CommonName, ":")+1:]
+}
+
+// Grant returns what the agent got when it joined, or the zero value.
+func (m Machine) Grant() join.Grant {
+	var g join.Grant
+	if data, err := os.ReadFile(m.Agent.Path("cluster.json")); err != nil || json.Unmarshal(data, &g) != nil {
+		return join.Grant{}
+	}
+	return g
+}
+
+// Connect returns a client of all known servers. It takes the given kubeconfig, or the server's, or the agent's
+// certificate. admin is false for the agent's certificate.
+func (m Machine) Connect(file string) (c *client.Client, admin bool, err error) {
+	if own := m.Server.Path("admin.kubeconfig"); file == "" && Exists(own) {
+		file = own
+	}
+	if file != "" {
+		if c, err = client.FromKubeconfig(file, userAgent); err != nil {
+			return nil, false, err
+		}
+		content, _ := os.ReadFile(file) // the current context is enough
+		c.SetServers(append(c.Servers(), kubeconfig.OtherServers(content)...))
+		return c, true, nil
+	}
+	id, _, err := m.Agent.Identity()
+	if err != nil {
+		return nil, false, errors.New("this machine has no credentials of a cluster: give --kubeconfig")
+	}
+	tls, err := id.ClientTLS()
+	if err != nil {
+		return nil, false, err
+	}
+	servers := m.Grant().Servers
+	for address := range strings.SplitSeq(m.Agent.Settings["join"], ",") {
+		if url, err := join.URL(address); err == nil && address != "" {
+			servers = append(servers, url)
+		}
+	}
+	c, err = client.New(servers, tls, userAgent)
+	return c, false, err
+}

@@ -1,0 +1,63 @@
+package machine
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/agent/network/wireguard"
+)
+
+// What marks the agent's routes, rules and links. See agent/network.
+const (
+	RouteProtocol = 72
+	RouteTable    = 7200
+	OverlayLink   = "vx-holt"
+)
+
+// Network is the state of the calling thread's network namespace.
+type Network struct {
+	Links     []netlink.Link
+	Addresses []netlink.Addr
+	Routes    []netlink.Route // of all tables
+	Rules     []netlink.Rule
+}
+
+// ReadNetwork reads both IP families. The result is valid beside an error.
+func ReadNetwork() (Network, error) {
+	for attempt := 0; ; attempt++ {
+		links, linkErr := netlink.LinkList()
+		addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+		n, err := Network{Links: links, Addresses: addresses}, errors.Join(linkErr, err)
+		for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+			rules, ruleErr := netlink.RuleList(family)
+			if errors.Is(ruleErr, unix.EAFNOSUPPORT) {
+				continue
+			}
+			routes, routeErr := netlink.RouteListFiltered(family, &netlink.Route{}, netlink.RT_FILTER_TABLE)
+			n.Routes, n.Rules, err = append(n.Routes, routes...), append(n.Rules, rules...), errors.Join(err, routeErr, ruleErr)
+		}
+		if err == nil {
+			return n, nil
+		}
+		if !errors.Is(err, netlink.ErrDumpInterrupted) || attempt == 10 {
+			return n, fmt.Errorf("read links, routes and rules: %w", err)
+		}
+	}
+}
+
+// IsAgentLink reports whether an agent made the link. The links of local clusters have shorter names.
+func IsAgentLink(l netlink.Link) bool {
+	name := l.Attrs().Name
+	ofPod, _ := regexp.MatchString(`^holt[0-9a-f]{11}$`, name)
+	return ofPod && l.Type() == "veth" || name == OverlayLink || name == wireguard.Link
+}
+
+// IsAgentRule reports whether an agent made the policy rule.
+func IsAgentRule(r netlink.Rule) bool {
+	return r.Protocol == RouteProtocol || r.Table == RouteTable && r.Mark == network.LocalMark
+}

@@ -1,0 +1,60 @@
+package machine
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+const ownNetwork = "/proc/thread-self/ns/net"
+
+type process struct {
+	pid  int
+	dir  string
+	args []string // after the role
+}
+
+// processes returns the processes of root that run a role on this machine. A container has another root folder.
+func processes(role string) []process {
+	var found []process
+	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is well-formed
+	for _, dir := range dirs {
+		line, _ := os.ReadFile(dir + "/cmdline") // the process may have ended
+		args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
+		if len(args) < 2 || args[1] != role || len(args) > 2 && !strings.HasPrefix(args[2], "-") {
+			continue
+		}
+		isHolt := strings.HasPrefix(filepath.Base(args[0]), "holt") || sameFile(dir+"/exe", "/proc/self/exe")
+		if !isHolt || !startedByRoot(dir) ||
+			!sameFile(dir+"/ns/net", ownNetwork) || !sameFile(dir+"/root", "/") {
+			continue
+		}
+		pid, _ := strconv.Atoi(filepath.Base(dir))
+		if cwd, err := os.Readlink(dir + "/cwd"); err == nil {
+			found = append(found, process{pid, cwd, args[2:]})
+		}
+	}
+	return found
+}
+
+// startedByRoot reads the real user, because any user can choose the arguments of a setuid program.
+func startedByRoot(dir string) bool {
+	status, _ := os.ReadFile(dir + "/status")
+	return strings.Contains(string(status), "\nUid:\t0\t0\t")
+}
+
+// PIDs returns the processes that run a role on this machine now.
+func PIDs(role string) []int {
+	var pids []int
+	for _, p := range processes(role) {
+		pids = append(pids, p.pid)
+	}
+	return pids
+}
+
+func sameFile(a, b string) bool {
+	first, err := os.Stat(a)
+	second, otherErr := os.Stat(b)
+	return err == nil && otherErr == nil && os.SameFile(first, second)
+}

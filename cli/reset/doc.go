@@ -1,0 +1,10 @@
+// Package reset takes Holt off a machine. It makes a list of steps, prints the list, and runs the steps.
+//
+// # Invariants
+//
+//   - Making the list changes nothing.
+//   - Only what Holt is known to make is removed: by name in its folders and cgroups, by mark in the network.
+//   - Nothing is deleted through a link or a mount. Only the mounts in pods' folders are unmounted.
+//   - Each step can be repeated. What a later run needs goes last: credentials, a data folder's lock, the
+//     configuration, the record of the install, and the binary.
+package reset

@@ -1,0 +1,92 @@
+package reset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/kernel"
+)
+
+// What Holt makes in its folders, in the order of removal. A pattern covers all below its matches, and their halves
+// (NAME.new). A final slash marks a folder that goes only if it is empty.
+var (
+	runContent   = []string{"pods", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
+	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "logs/*_*_*", "bin/holt-shim*",
+		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
+		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "lock"}
+	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", "keyring.json", "gossip.key",
+		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "lock"}
+)
+
+const volumePattern = "volumes/pvc-*"
+
+func planFolders(p *plan, m machine.Machine, claims map[string]string) error {
+	var err error
+	if m.Agent.Present || m.Main {
+		err = planFolder(p, "Delete the agent's run folder", m.Agent.Settings["run-dir"], runContent, nil)
+	}
+	for _, r := range []machine.Role{m.Agent, m.Server} {
+		content := agentContent
+		if r.Name == machine.Server {
+			content = serverContent
+		}
+		if !machine.Exists(r.Path("lock")) { // Holt makes this file first, so the folder's content is not Holt's
+			content = nil
+		}
+		err = errors.Join(err, planFolder(p, "Delete the "+r.Name+"'s data", r.Path(""), content, claims))
+	}
+	for _, key := range []string{"keyring", "snapshot-dir", "audit-log-path"} {
+		if path := m.Server.Settings[key]; machine.Exists(path) && !within(m.Server.Path(""), path) {
+			p.keep("%s: --%s is outside the data folder", path, key)
+		}
+	}
+	return err
+}
+
+func planFolder(p *plan, title, dir string, content []string, claims map[string]string) error {
+	if dir == "" {
+		return nil
+	}
+	dir, err := filepath.EvalSymlinks(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	f := folder{dir, content}
+	found, err := f.survey()
+	if err != nil {
+		return err
+	}
+	for _, name := range found.foreign {
+		p.keep("%s: Holt has not made it", filepath.Join(dir, name))
+	}
+	for _, mount := range found.mounts {
+		p.keep("%s: another program has mounted it", mount)
+	}
+	if len(found.own) == 0 && len(found.foreign) > 0 {
+		return nil
+	}
+	var tops, volumes []string
+	for _, name := range found.own {
+		top, _, _ := strings.Cut(name, "/")
+		tops = append(tops, top)
+		if matches(volumePattern, name) {
+			volume := "the data of volume " + filepath.Base(name)
+			if claim := claims[filepath.Base(name)]; claim != "" {
+				volume += fmt.Sprintf(" (claim %s)", claim)
+			}
+			volumes = append(volumes, volume)
+		}
+	}
+	items := append([]string{dir + ": " + strings.Join(slices.Compact(tops), " ")}, volumes...)
+	p.add(title, items, func(context.Context) error { return f.remove() })
+	return nil
+}

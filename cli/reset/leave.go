@@ -1,0 +1,160 @@
+package reset
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server/membership"
+)
+
+// clusterTimeout bounds the questions to the cluster, and each change of it.
+const clusterTimeout = 30 * time.Second
+
+var errOtherCluster = errors.New("the kubeconfig belongs to another cluster than this machine: give the right one with --kubeconfig")
+
+// cluster is the cluster that the machine leaves.
+type cluster struct {
+	api     *client.Client
+	admin   bool
+	removal []step            // of the server, if it is a member
+	node    string            // the Node to delete, if any
+	claims  map[string]string // by the name of their volume
+}
+
+func (c *cluster) close() {
+	if c.api != nil {
+		c.api.Close()
+	}
+}
+
+// planLeaving adds the drain and prepares the server's removal. It notes the reasons against them.
+func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	c := &cluster{claims: map[string]string{}}
+	hasState := machine.Exists(m.Server.Path("raft"))
+	switch err := c.plan(ctx, p, m, o, hasState); {
+	case errors.Is(err, errOtherCluster):
+		c.close()
+		return nil, err
+	case err != nil && hasState:
+		p.refuse("the cluster cannot be asked (%v), so this server may have the last copy of the state: start the servers", err)
+	case err != nil:
+		p.refuse("the cluster cannot be asked (%v), so this node cannot be drained: start the servers", err)
+	}
+	return c, nil
+}
+
+func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Options, hasState bool) (err error) {
+	_, _, err = m.Agent.Identity()
+	hasNode := !errors.Is(err, fs.ErrNotExist)
+	if !hasState && !hasNode {
+		return nil
+	}
+	if c.api, c.admin, err = m.Connect(o.Kubeconfig); err != nil {
+		return err
+	}
+	last := false
+	if hasState {
+		if c.removal, last, err = c.planRemoval(ctx, p, m.Server, o.Force); err != nil {
+			return err
+		}
+	}
+	if hasNode {
+		var cert *x509.Certificate
+		if cert, err = c.certificate(ctx, m.Agent); err == nil {
+			c.readClaims(ctx, machine.NameIn(cert))
+		}
+		if err == nil && !last { // the cluster ends with its last server
+			err = c.planDrain(ctx, p, cert, o.DrainTimeout)
+		}
+	}
+	return err
+}
+
+// certificate returns the role's certificate, if this cluster has issued it. Another cluster may use the same names.
+func (c *cluster) certificate(ctx context.Context, r machine.Role) (*x509.Certificate, error) {
+	id, cert, err := r.Identity()
+	if err != nil {
+		return nil, err
+	}
+	authority, err := c.api.Fetch(ctx, join.PathCA)
+	if err == nil && !bytes.Equal(bytes.TrimSpace(authority), bytes.TrimSpace(id.AuthorityPEM)) {
+		err = errOtherCluster
+	}
+	return cert, err
+}
+
+func (c *cluster) members(ctx context.Context) (l membership.MemberList, err error) {
+	err = c.api.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &l)
+	return l, err
+}
+
+func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role, force bool) (removal []step, last bool, err error) {
+	cert, err := c.certificate(ctx, server)
+	if err != nil {
+		return nil, false, err
+	}
+	l, err := c.members(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	if l.Leader == "" {
+		return nil, false, errors.New("no server leads")
+	}
+	name := machine.NameIn(cert)
+	// A machine that has replaced this one may have its name.
+	isSelf := func(s membership.MemberStatus) bool {
+		host, _, _ := net.SplitHostPort(s.Address)
+		return s.Name == name && cert.VerifyHostname(host) == nil
+	}
+	if !slices.ContainsFunc(l.Members, isSelf) {
+		return nil, false, nil
+	}
+	voters, alive := otherVoters(l, name)
+	if voters == 0 {
+		p.refuse("%s has the last copy of the cluster's state: keep a copy with holt snapshot save and holt keys export", name)
+		return nil, true, nil
+	}
+	if alive <= voters/2 {
+		p.refuse("the majority would be lost, as only %d of the %d other voters answer: start them, or use holt member remove", alive, voters)
+	}
+	var others []string
+	for _, s := range l.Members {
+		if s.Name != name && s.Alive {
+			others = append(others, "https://"+s.Address)
+		}
+	}
+	remove := func(ctx context.Context) error {
+		c.api.SetServers(others) // this server ends with its removal
+		if l, err := c.members(ctx); err != nil || !slices.ContainsFunc(l.Members, isSelf) {
+			return err
+		}
+		return c.api.Do(ctx, client.Request{Method: http.MethodDelete, Path: join.PathMembers + "/" + name, Query: fmt.Sprint("force=", force)}, nil)
+	}
+	return []step{{title: "Leave the servers", items: []string{fmt.Sprintf("server %s (voters afterwards: %d)", name, voters)}, forcible: true,
+		run: func(ctx context.Context) error { return retry(ctx, clusterTimeout, remove) }}}, false, nil
+}
+
+func otherVoters(l membership.MemberList, name string) (voters, alive int) {
+	for _, s := range l.Members {
+		if s.Name != name && s.Role != "non-voter" {
+			voters++
+			if s.Alive {
+				alive++
+			}
+		}
+	}
+	return voters, alive
+}

@@ -1,0 +1,101 @@
+package reset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/agent/networkpolicy"
+	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/firewall"
+	"github.com/holt-project/holt/internal/kernel"
+)
+
+// virtualIPLifetime is the most seconds that a virtual IP is valid. An address that lasts longer is the machine's own.
+const virtualIPLifetime = 3
+
+type networkPart struct {
+	name   string
+	remove func() error
+}
+
+func planNetwork(p *plan, m machine.Machine) error {
+	n, err := machine.ReadNetwork()
+	if err != nil {
+		return err
+	}
+	var items []string
+	for _, part := range networkParts(n, m) {
+		items = append(items, part.name)
+	}
+	p.add("Remove from the network", slices.Compact(items), func(context.Context) error {
+		n, failures := machine.ReadNetwork() // the drain has changed it
+		for _, part := range networkParts(n, m) {
+			err := part.remove()
+			gone := slices.ContainsFunc([]error{unix.ENOENT, unix.ESRCH, unix.ENODEV, unix.EADDRNOTAVAIL}, func(e error) bool { return errors.Is(err, e) })
+			if err != nil && !gone {
+				failures = errors.Join(failures, fmt.Errorf("remove %s: %w", part.name, err))
+			}
+		}
+		return failures
+	})
+	run := m.Agent.Settings["run-dir"]
+	if run == "" || !machine.Exists(filepath.Join(run, kernel.ForwardingFile)) {
+		return nil
+	}
+	for _, l := range n.Links {
+		if !machine.IsAgentLink(l) && slices.Contains([]string{"bridge", "tuntap", "wireguard"}, l.Type()) {
+			p.keep("IP forwarding, until the next boot: %s may need it", l.Attrs().Name)
+			return nil
+		}
+	}
+	p.add("Restore", []string{"IP forwarding, as the agent found it"}, func(context.Context) error { return kernel.RestoreForwarding(run) })
+	return nil
+}
+
+func networkParts(n machine.Network, m machine.Machine) []networkPart {
+	var parts []networkPart
+	add := func(name string, remove func() error) { parts = append(parts, networkPart{name, remove}) }
+	tables, err := new(nftables.Conn).ListTables() // fails on a kernel without nftables
+	if err == nil && m.Agent.Present {
+		add(`rules with the comment "holt pods" in other firewalls`, func() error { return errors.Join(firewall.Remove("pods"), firewall.Remove("pods6")) })
+	}
+	for _, t := range tables {
+		if slices.Contains([]string{"holt", "holt-sctp", "holt-restart", networkpolicy.TableName}, t.Name) {
+			add("nftables table "+t.Name, func() error {
+				conn := new(nftables.Conn)
+				conn.DelTable(t)
+				return conn.Flush()
+			})
+		}
+	}
+	for _, r := range n.Rules {
+		if machine.IsAgentRule(r) {
+			add("the agent's policy rules", func() error { return netlink.RuleDel(&r) })
+		}
+	}
+	for _, r := range n.Routes {
+		if r.Protocol == machine.RouteProtocol {
+			r.Flags = 0 // the kernel reports flags that it does not accept, such as linkdown
+			add(fmt.Sprint("routes of protocol ", machine.RouteProtocol), func() error { return netlink.RouteDel(&r) })
+		}
+	}
+	for _, l := range n.Links {
+		if machine.IsAgentLink(l) {
+			add("link "+l.Attrs().Name, func() error { return netlink.LinkDel(l) })
+		}
+	}
+	for _, a := range n.Addresses {
+		if a.IP.Equal(net.ParseIP(m.Server.Settings["virtual-ip"])) && a.ValidLft <= virtualIPLifetime {
+			add("virtual IP "+a.IP.String(), func() error { return netlink.AddrDel(nil, &netlink.Addr{IPNet: a.IPNet, LinkIndex: a.LinkIndex}) })
+		}
+	}
+	return parts
+}

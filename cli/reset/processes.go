@@ -1,0 +1,154 @@
+package reset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/agent"
+	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/agent/shim/cgroup"
+	"github.com/holt-project/holt/agent/shutdown"
+	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/datadir"
+)
+
+// stopTimeout is how long processes may take to end, as in the unit.
+const stopTimeout = 90 * time.Second
+
+func planStop(p *plan, m machine.Machine) {
+	var units []string
+	if m.Main && hasUnits() {
+		units = []string{"holt@agent.service", "holt@server.service"}
+	}
+	items := slices.Clone(units)
+	for _, r := range m.Roles() {
+		if r.PID != 0 {
+			items = append(items, fmt.Sprintf("holt %s, process %d", r.Name, r.PID))
+		} else {
+			items = append(items, fmt.Sprintf("holt %s, if it starts meanwhile", r.Name))
+		}
+	}
+	p.add("Stop", items, func(ctx context.Context) error {
+		if len(units) > 0 {
+			if err := systemctl(ctx, append([]string{"disable", "--now"}, units...)...); err != nil {
+				return err
+			}
+			_ = systemctl(ctx, append([]string{"reset-failed"}, units...)...) // fails for a unit that has not failed
+		}
+		for _, r := range m.Roles() { // the server comes first, because it restarts its agent
+			if err := stop(ctx, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func planShutdown(p *plan, r machine.Role) {
+	if r.PID == 0 {
+		return
+	}
+	p.add("End within their grace period", []string{"all pods that are left"}, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+		defer cancel()
+		_ = shutdown.Ask(ctx, r.Settings["run-dir"]) // after a failure the pods are killed
+		return nil
+	})
+}
+
+func stop(ctx context.Context, r machine.Role) error {
+	ended := func(context.Context) error {
+		if pids := machine.PIDs(r.Name); len(pids) > 0 {
+			return fmt.Errorf("holt %s still runs as process %d: stop the service that starts it", r.Name, pids[0])
+		}
+		return nil
+	}
+	var err error
+	for _, signal := range []unix.Signal{unix.SIGTERM, unix.SIGKILL} {
+		for _, pid := range machine.PIDs(r.Name) {
+			_ = unix.Kill(pid, signal) // it may have ended
+		}
+		if err = retry(ctx, stopTimeout, ended); err == nil || ctx.Err() != nil {
+			break
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return awaitUnlocked(ctx, r)
+}
+
+// awaitUnlocked fails if a process keeps the data folder, such as a host of a local cluster.
+func awaitUnlocked(ctx context.Context, r machine.Role) error {
+	if !machine.Exists(r.Path("lock")) {
+		return nil
+	}
+	return retry(ctx, 10*time.Second, func(context.Context) error {
+		release, err := datadir.Lock(r.Path(""), r.Name)
+		if err == nil {
+			release()
+		}
+		return err
+	})
+}
+
+// planPods adds the end of all containers and shims. Other cgroups below the agent's root stay.
+func planPods(p *plan, r machine.Role) error {
+	root := r.Settings["cgroup-root"]
+	hierarchies, err := mountinfo.GetMounts(mountinfo.FSTypeFilter("cgroup", "cgroup2"))
+	if err != nil || root == "" ||
+		!slices.ContainsFunc(hierarchies, func(h *mountinfo.Info) bool { return machine.Exists(filepath.Join(h.Mountpoint, root)) }) {
+		return err
+	}
+	parents := []string{filepath.Join(root, oci.BurstableGroup), filepath.Join(root, oci.BestEffortGroup), root}
+	groups, err := podGroups(r, parents)
+	p.add("Kill containers and shims", []string{fmt.Sprintf("cgroup %s (pods: %d)", root, len(groups))}, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+		defer cancel()
+		groups, err := podGroups(r, parents)
+		for _, g := range groups {
+			err = errors.Join(err, g.Kill(ctx), g.Remove(ctx))
+		}
+		if root == agent.DefaultCgroupRoot {
+			parents = append(parents, filepath.Dir(root))
+		}
+		for _, h := range hierarchies {
+			for _, parent := range parents {
+				_ = unix.Rmdir(filepath.Join(h.Mountpoint, parent)) // fails if others use the cgroup
+			}
+		}
+		return err
+	})
+	return err
+}
+
+func podGroups(r machine.Role, parents []string) ([]*cgroup.Group, error) {
+	var groups []*cgroup.Group
+	ofPod := regexp.MustCompile(`^pod[0-9a-f-]{16,}$`)
+	for _, path := range parents {
+		parent, err := cgroup.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		names, err := parent.Children()
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			uid, ok := strings.CutPrefix(name, "pod") // a static pod may choose its UID
+			if ofPod.MatchString(name) || ok && uid != "" && machine.Exists(r.Path("pods/"+uid)) {
+				groups = append(groups, parent.Child(name))
+			}
+		}
+	}
+	return groups, nil
+}

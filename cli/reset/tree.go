@@ -1,0 +1,143 @@
+package reset
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+)
+
+// folder is a folder in which Holt has made what the patterns of content match. dir has no links.
+type folder struct {
+	dir     string
+	content []string
+}
+
+// survey sorts a folder's entries. Mounts are absolute paths, and the others are relative to the folder.
+type survey struct {
+	own     []string // in the order of removal
+	shared  []string // folders that go if they become empty
+	foreign []string
+	mounts  []string // of other programs
+}
+
+func matches(pattern, name string) bool {
+	ok, _ := filepath.Match(pattern, strings.TrimSuffix(name, ".new")) // the patterns are well-formed
+	return ok
+}
+
+func within(dir, path string) bool {
+	return strings.HasPrefix(path+"/", strings.TrimSuffix(dir, "/")+"/")
+}
+
+func (f folder) rank(name string) int {
+	return slices.IndexFunc(f.content, func(pattern string) bool { return matches(pattern, name) })
+}
+
+func (f folder) isPodMount(path string) bool {
+	return slices.Contains(f.content, "pods") && within(filepath.Join(f.dir, "pods"), filepath.Dir(path))
+}
+
+func (f folder) survey() (survey, error) {
+	mounts, err := mountsBelow(f.dir)
+	if err != nil {
+		return survey{}, err
+	}
+	s := survey{mounts: slices.DeleteFunc(mounts, f.isPodMount)}
+	err = fs.WalkDir(os.DirFS(f.dir), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || name == ".":
+			return err
+		case slices.Contains(s.mounts, filepath.Join(f.dir, name)):
+		case f.rank(name) >= 0:
+			s.own = append(s.own, name)
+		case d.IsDir() && slices.ContainsFunc(f.content, func(pattern string) bool { return strings.HasPrefix(pattern, name+"/") }):
+			s.shared = append(s.shared, name)
+			return nil
+		default:
+			s.foreign = append(s.foreign, name)
+		}
+		if d.IsDir() {
+			return fs.SkipDir
+		}
+		return nil
+	})
+	slices.SortStableFunc(s.own, func(a, b string) int { return f.rank(a) - f.rank(b) })
+	return s, err
+}
+
+// remove must run after the pods' end, so that nothing mounts or links meanwhile.
+func (f folder) remove() error {
+	if _, err := os.Lstat(f.dir); os.IsNotExist(err) {
+		return nil
+	}
+	if err := f.unmountPods(); err != nil {
+		return err
+	}
+	s, err := f.survey()
+	if err != nil {
+		return err
+	}
+	for _, name := range s.own {
+		if err := removeAround(filepath.Join(f.dir, name), s.mounts); err != nil {
+			return err
+		}
+		for _, dir := range s.shared {
+			_ = unix.Rmdir(filepath.Join(f.dir, dir)) // fails unless it is empty
+		}
+	}
+	_ = unix.Rmdir(f.dir) // fails if it has foreign content, or is a disk
+	return nil
+}
+
+func (f folder) unmountPods() error {
+	for {
+		mounts, err := mountsBelow(f.dir)
+		i := slices.IndexFunc(mounts, f.isPodMount)
+		if err != nil || i < 0 {
+			return err
+		}
+		// The copy of a shared mount would pass the unmounting of its children on to the original.
+		if err = unix.Mount("", mounts[i], "", unix.MS_PRIVATE|unix.MS_REC, ""); err == nil {
+			err = unix.Unmount(mounts[i], unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		}
+		if err != nil {
+			return fmt.Errorf("unmount %s: %w", mounts[i], err)
+		}
+	}
+}
+
+// mountsBelow returns the mount points below dir, parents first.
+func mountsBelow(dir string) ([]string, error) {
+	all, err := mountinfo.GetMounts(nil)
+	var mounts []string
+	for _, m := range all {
+		if m.Mountpoint != dir && within(dir, m.Mountpoint) {
+			mounts = append(mounts, m.Mountpoint)
+		}
+	}
+	slices.Sort(mounts)
+	return slices.Compact(mounts), err
+}
+
+// removeAround removes a tree, except the mounts and the folders that lead to them.
+func removeAround(path string, mounts []string) error {
+	if slices.Contains(mounts, path) {
+		return nil
+	}
+	if !slices.ContainsFunc(mounts, func(mount string) bool { return within(path, mount) }) {
+		return os.RemoveAll(path)
+	}
+	entries, err := os.ReadDir(path)
+	for _, e := range entries {
+		if err := removeAround(filepath.Join(path, e.Name()), mounts); err != nil {
+			return err
+		}
+	}
+	return err
+}

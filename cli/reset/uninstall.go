@@ -1,0 +1,122 @@
+package reset
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/agent"
+	"github.com/holt-project/holt/cli/machine"
+)
+
+const (
+	// recordFile lists what the install has made, in that order. A final slash marks a folder.
+	recordFile  = machine.ConfigDir + "/installed"
+	cacheDir    = "/var/cache/holt"
+	packageUnit = "/usr/lib/systemd/system/holt@.service"
+)
+
+func hasUnits() bool {
+	return machine.Exists("/run/systemd/system") && (machine.Exists("/etc/systemd/system/holt@.service") || machine.Exists(packageUnit))
+}
+
+func systemctl(ctx context.Context, args ...string) error {
+	if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
+func planUninstall(p *plan) error {
+	temporary := []string{cacheDir}
+	self, _ := os.Executable() // the usual folders are searched too
+	for _, dir := range slices.Compact([]string{"/usr/bin", filepath.Dir(self), "/usr/local/bin"}) {
+		staged, _ := filepath.Glob(dir + "/.holt-upgrade-*")
+		temporary = append(temporary, staged...)
+	}
+	for _, dir := range temporary {
+		if info, err := os.Lstat(dir); err == nil && info.IsDir() {
+			if err := planFolder(p, "Delete temporary files", dir, []string{"*"}, nil); err != nil {
+				return err
+			}
+		}
+	}
+	paths, err := readRecord(recordFile)
+	if err != nil {
+		return err
+	}
+	if machine.Exists(packageUnit) {
+		p.keep("the package: afterwards run apt-get purge holt, or dnf remove holt")
+	} else if len(paths) == 0 {
+		p.keep("the binary and its units: there is no record of an install in %s", recordFile)
+	}
+	configuration, _ := filepath.Glob(machine.ConfigDir + "/*") // the pattern is well-formed
+	for _, file := range configuration {
+		if !slices.Contains(paths, file) {
+			p.keep("%s: the install has not made it", file)
+		}
+	}
+	state := filepath.Dir(agent.DefaultDataDir)
+	if local, _ := filepath.Glob(state + "/sandboxes/*/hosts"); len(local) > 0 {
+		p.keep("local clusters: holt down removes them")
+	} else if machine.Exists(state) {
+		paths = append(paths, state+"/")
+	}
+	reload := hasUnits()
+	p.add("Uninstall (folders only if empty)", paths, func(ctx context.Context) error {
+		if err := removePaths(paths); err != nil || !reload {
+			return err
+		}
+		return systemctl(ctx, "daemon-reload")
+	})
+	return nil
+}
+
+// readRecord returns the paths in the order of removal. A repeated reset needs the binary and the record, so they are
+// the last files.
+func readRecord(file string) ([]string, error) {
+	data, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	self, _ := os.Executable() // only for the order
+	var files, last, folders []string
+	for _, path := range slices.Backward(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == '\r' })) {
+		switch {
+		case !filepath.IsAbs(path):
+			return nil, fmt.Errorf("%s: %q is not an absolute path: remove that line", file, path)
+		case strings.HasSuffix(path, "/"):
+			folders = append(folders, path)
+		case path == file || path == self:
+			last = append(last, path)
+		case !strings.HasSuffix(path, "/bin/kubectl") || linksToHolt(path): // the administrator may have replaced the link
+			files = append(files, path)
+		}
+	}
+	return slices.Concat(files, last, folders), err
+}
+
+func linksToHolt(path string) bool {
+	target, err := os.Readlink(path)
+	return err == nil && filepath.Base(target) == "holt"
+}
+
+func removePaths(paths []string) error {
+	for _, path := range paths {
+		if strings.HasSuffix(path, "/") {
+			_ = unix.Rmdir(path) // fails unless it is empty
+		} else if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
