@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/agent/scrapeauth"
 	"github.com/holt-project/holt/agent/streams"
 )
 
@@ -18,7 +19,7 @@ func kubeletHandler(a *agent) http.Handler {
 	return streams.Handler(streams.Config{
 		LogDir: a.data("logs"), Allow: allow, Pods: a.desired.Pods,
 		Metrics: metrics(a.Name, a.pods, a.proxy, a.sites), Probes: probeMetrics(a.pods), Stats: a.health.meter.Handler(),
-		Settings: kubeletSettings(a), Sites: a.sites.AwaitRevision,
+		Settings: kubeletSettings(a), Sites: a.sites.AwaitRevision, AuthorizeToken: scrapeauth.New(a.client, a.Name, a.Log).Authorize,
 	}, a.pods, a.Log)
 }
 
@@ -27,7 +28,7 @@ func kubeletSettings(a *agent) map[string]any {
 	return map[string]any{
 		"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
 		"address": a.NodeIP, "port": StreamPort,
-		"authentication": map[string]any{"anonymous": map[string]bool{"enabled": false}},
+		"authentication": map[string]any{"anonymous": map[string]bool{"enabled": false}, "webhook": map[string]bool{"enabled": true}},
 		"clusterDomain":  a.grant.Cluster.Domain, "clusterDNS": []netip.Addr{a.grant.Cluster.DNS}, "resolvConf": a.ResolvConf,
 		"cgroupDriver": "cgroupfs", "cgroupRoot": a.CgroupRoot, "podPidsLimit": a.PodMaxPids,
 		"staticPodPath": cmp.Or(a.StaticPods, a.data("manifests")), "podLogsDir": a.data("logs"),

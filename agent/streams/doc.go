@@ -12,7 +12,8 @@
 //	GET /healthz
 //
 // Invariants:
-//   - Config.Allow must accept every request, except requests for /healthz.
+//   - Config.Allow must accept every request, except requests for /healthz. Config.AuthorizeToken can open the metrics
+//     and /stats/summary, and nothing else.
 //   - A log is opened below Config.LogDir without following any link, and must be a regular file. So a container
 //     cannot make the agent read another file.
 //   - A reader holds a bounded buffer, however long the lines and the log are.

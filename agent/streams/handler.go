@@ -48,6 +48,8 @@ type Config struct {
 	Settings map[string]any
 	// Allow tells whether a request comes from a server of the cluster.
 	Allow func(*http.Request) bool
+	// AuthorizeToken returns the API's error unless the token may get this subresource of the node; nil admits no token.
+	AuthorizeToken func(ctx context.Context, token, subresource string) error
 }
 
 // Handler serves what servers ask of a node.
@@ -85,16 +87,14 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 		writeError(w, apierrors.NewGenericServerResponse(http.StatusNotFound, r.Method, nodePath, r.URL.Path, "", 0, false), log)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case r.URL.Path == "/healthz" && (r.Method == http.MethodGet || r.Method == http.MethodHead):
+		if r.URL.Path == "/healthz" && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 			if _, err := w.Write([]byte("ok")); err != nil {
 				log.Debug("answer to a health check", "error", err)
 			}
-		case !cfg.Allow(r):
-			writeError(w, apierrors.NewForbidden(nodePath, r.URL.Path,
-				errors.New("only the cluster's servers may ask a node; ask the API instead")), log)
-		default:
+		} else if err := authorize(cfg, r); err != nil {
+			writeError(w, err, log)
+		} else {
 			private.ServeHTTP(w, r)
 		}
 	})

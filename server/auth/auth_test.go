@@ -120,6 +120,10 @@ func on(verb, resource, namespace, name, sub string) auth.Attributes {
 		a.Group = "discovery.k8s.io"
 	case "clustertrustbundles", "podcertificaterequests":
 		a.Group = "certificates.k8s.io"
+	case "tokenreviews":
+		a.Group = "authentication.k8s.io"
+	case "subjectaccessreviews":
+		a.Group = "authorization.k8s.io"
 	case "deployments":
 		a.Group = "apps"
 	}
@@ -249,7 +253,8 @@ func TestAuthorize(t *testing.T) {
 		{agent, on("update", "podcertificaterequests", "default", "r", "status"), false},
 		{agent, on("list", "podcertificaterequests", "", "", ""), false},
 		{agent, selecting("spec.nodeName=n1", on("list", "podcertificaterequests", "", "", "")), true},
-		{agent, on("create", "tokenreviews", "", "", ""), false},
+		{agent, on("create", "tokenreviews", "", "", ""), true},
+		{agent, on("create", "subjectaccessreviews", "", "", ""), true},
 
 		{agent, on("create", "leases", corev1.NamespaceNodeLease, "", ""), true},
 		{agent, on("update", "leases", corev1.NamespaceNodeLease, "n1", ""), true},

@@ -40,6 +40,8 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 			"no pod on node '" + node + "' runs as the service account"
 	case "certificates.k8s.io/podcertificaterequests":
 		return a.Subresource == "" && z.ownCertificateRequest(node, a), "a node may only create and read its own requests"
+	case "authentication.k8s.io/tokenreviews", "authorization.k8s.io/subjectaccessreviews": // for scrapers of its metrics
+		return a.Verb == "create" && a.Subresource == "", "a node may only create reviews"
 	case "coordination.k8s.io/leases":
 		return ownLease(node, a), "a node may only use its own lease"
 	}

@@ -1,0 +1,121 @@
+package scrapeauth
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+	authenticationv1 "k8s.io/api/authentication/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/utils/lru"
+
+	"github.com/holt-project/holt/internal/client"
+)
+
+const (
+	allowedFor    = time.Minute
+	refusedFor    = 5 * time.Second
+	cacheSize     = 256
+	maxUnknown    = 8 // reviews at a time of tokens that were not allowed before
+	reviewTimeout = 10 * time.Second
+)
+
+// API answers reviews.
+type API interface {
+	Create(ctx context.Context, r schema.GroupVersionResource, obj client.Object) error
+}
+
+// Authorizer decides for one node.
+type Authorizer struct {
+	api              API
+	node             string
+	log              *slog.Logger
+	allowed, refused *lru.Cache // of decision
+	reviews          singleflight.Group
+	unknown          chan struct{} // a semaphore
+}
+
+type decision struct {
+	refusal error
+	expires time.Time
+}
+
+// New returns the Authorizer of the named node.
+func New(api API, node string, log *slog.Logger) *Authorizer {
+	return &Authorizer{api: api, node: node, log: log, allowed: lru.New(cacheSize), refused: lru.New(cacheSize),
+		unknown: make(chan struct{}, maxUnknown)}
+}
+
+// Authorize returns nil if the token's user may get this subresource of the node, and else an error of the API.
+func (a *Authorizer) Authorize(ctx context.Context, token, subresource string) error {
+	key := fmt.Sprintf("%s %x", subresource, sha256.Sum256([]byte(token)))
+	_, err, _ := a.reviews.Do(key, func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reviewTimeout) // other requests share the result
+		defer cancel()
+		return nil, a.decide(ctx, key, token, subresource)
+	})
+	return err
+}
+
+func (a *Authorizer) decide(ctx context.Context, key, token, subresource string) error {
+	cached, known := a.allowed.Get(key)
+	if !known {
+		cached, _ = a.refused.Get(key)
+	}
+	if d, ok := cached.(decision); ok && time.Now().Before(d.expires) {
+		return d.refusal
+	}
+	if !known {
+		select {
+		case a.unknown <- struct{}{}:
+			defer func() { <-a.unknown }()
+		default:
+			return apierrors.NewTooManyRequests("the node is checking too many tokens", 1)
+		}
+	}
+	refusal, err := a.review(ctx, token, subresource)
+	switch {
+	case apierrors.IsForbidden(err):
+		return apierrors.NewServiceUnavailable("the node's server does not let it check tokens: upgrade all servers")
+	case err != nil:
+		a.log.Debug("a token cannot be checked", "error", err)
+		return apierrors.NewServiceUnavailable("the node cannot check the token, because no server answers")
+	case refusal == nil:
+		a.allowed.Add(key, decision{nil, time.Now().Add(allowedFor)})
+	default:
+		a.allowed.Remove(key)
+		a.refused.Add(key, decision{refusal, time.Now().Add(refusedFor)})
+	}
+	return refusal
+}
+
+func (a *Authorizer) review(ctx context.Context, token, subresource string) (refusal, err error) {
+	identity := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token}}
+	if err := a.api.Create(ctx, authenticationv1.SchemeGroupVersion.WithResource("tokenreviews"), identity); err != nil {
+		return nil, err
+	}
+	if !identity.Status.Authenticated {
+		return apierrors.NewUnauthorized("Unauthorized"), nil
+	}
+	user := identity.Status.User
+	access := &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{
+		User: user.Username, UID: user.UID, Groups: user.Groups, Extra: map[string]authorizationv1.ExtraValue{},
+		ResourceAttributes: &authorizationv1.ResourceAttributes{Verb: "get", Version: "v1", Resource: "nodes", Subresource: subresource, Name: a.node},
+	}}
+	for key, values := range user.Extra {
+		access.Spec.Extra[key] = authorizationv1.ExtraValue(values)
+	}
+	if err := a.api.Create(ctx, authorizationv1.SchemeGroupVersion.WithResource("subjectaccessreviews"), access); err != nil {
+		return nil, err
+	}
+	if !access.Status.Allowed {
+		return apierrors.NewForbidden(schema.GroupResource{Resource: "nodes"}, a.node,
+			fmt.Errorf("user %.200q needs the verb get on nodes/%s", user.Username, subresource)), nil
+	}
+	return nil, nil
+}
