@@ -31,7 +31,7 @@ func newRoot() *cobra.Command {
 		SilenceErrors: true,
 	}
 	root.AddCommand(newCheck(), newReset())
-	root.AddCommand(newUp(), newDown(), newHosts(), newHost(), newServer(), newAgent(), newToken(), newMember(), newKeys(),
+	root.AddCommand(newUp(), newDown(), newHosts(), newHost(), newServer(), newAgent(), newToken(), newKubeconfig(), newMember(), newKeys(),
 		newSnapshot(), newImage(), newGateway(), newStatus(), newWhy(), newVersion())
 	return root
 }

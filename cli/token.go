@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +28,7 @@ func newToken() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newTokenCreate())
+	cmd.AddCommand(newTokenCreate(), newTokenList(), newTokenRevoke())
 	return cmd
 }
 
@@ -37,8 +40,7 @@ func newTokenCreate() *cobra.Command {
 		Short: "Make a join token and print it",
 		Long: `Make a join token and print it.
 
-The token admits nodes of its role until it expires. Delete its Secret (kubectl -n kube-system get secrets,
-names that begin with holt-token-) to revoke it.`,
+The token admits nodes of its role until it expires, or until holt token revoke.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if role != pki.RoleServer && role != pki.RoleAgent {
@@ -92,4 +94,62 @@ func createToken(ctx context.Context, c *client.Client, role string, ttl time.Du
 		expires = time.Now().Add(ttl)
 	}
 	return t, c.Create(ctx, secrets, membership.TokenSecret(t, expires))
+}
+
+func newTokenList() *cobra.Command {
+	var kubeconfig, output string
+	cmd := &cobra.Command{
+		Use: "list", Short: "List the join tokens, without their secrets", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if output != "" && output != "json" {
+				return fmt.Errorf("--output %q: it is json, or left out", output)
+			}
+			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			tokens, err := membership.ListTokens(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			if output == "json" {
+				return json.NewEncoder(cmd.OutOrStdout()).Encode(tokens)
+			}
+			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 3, ' ', 0)
+			fmt.Fprintln(w, "ID\tROLE\tCREATED\tEXPIRES")
+			for _, t := range tokens {
+				if t.Expired {
+					t.Expires += " (expired)"
+				}
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.Role, t.Created.Format(time.RFC3339), cmp.Or(t.Expires, "never"))
+			}
+			return w.Flush()
+		},
+	}
+	cmd.Flags().StringVarP(&output, "output", "o", "", "json, or a table if left out")
+	cmd.Flags().StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+	return cmd
+}
+
+func newTokenRevoke() *cobra.Command {
+	var kubeconfig string
+	cmd := &cobra.Command{
+		Use: "revoke ID|TOKEN", Short: "Revoke a join token; machines that have joined with it stay", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			id, err := membership.RevokeToken(cmd.Context(), c, args[0])
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "token %s is revoked\n", id)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+	return cmd
 }

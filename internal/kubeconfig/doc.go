@@ -1,4 +1,5 @@
-// Package kubeconfig reads and extends the kubeconfig files that Holt writes for administrators.
+// Package kubeconfig reads and extends the kubeconfig files that Holt writes for administrators, and gets the
+// certificates of other users.
 //
-// Its functions work on the content of a file and are pure.
+// Only User.Issue talks to the cluster. The package holds no state.
 package kubeconfig

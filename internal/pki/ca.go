@@ -109,12 +109,15 @@ func (a *Authority) Issue(s Subject, now time.Time) (Pair, error) {
 }
 
 // NewRequest makes a key and a signing request for it. The request carries no names: the signer decides on them.
-func NewRequest() (csrPEM, keyPEM []byte, err error) {
+func NewRequest() (csrPEM, keyPEM []byte, err error) { return NewNamedRequest(pkix.Name{}) }
+
+// NewNamedRequest is NewRequest for a signer that takes the subject from the request.
+func NewNamedRequest(subject pkix.Name) (csrPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err
 	}
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
+	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: subject}, key)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -2,7 +2,7 @@
 //
 // The cluster's CA, its gossip key and the join tokens are Secrets in kube-system, so every server can admit a node.
 // Only a hash of a token's secret is stored. A valid token yields a certificate for the token's role and the requested
-// name. The name of a live node is refused.
+// name. The name of a live node is refused. ListTokens and RevokeToken work on these Secrets through the API.
 //
 // Members adds servers to the Raft group. Group lets administrators list and remove servers and transfer leadership. A
 // ConfigMap records each server that an administrator has removed.

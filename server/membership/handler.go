@@ -157,11 +157,8 @@ func checkToken(v fsm.View, req join.Request, now time.Time) error {
 	if s.Type != typeToken || subtle.ConstantTimeCompare([]byte(hash), s.Data[keyHash]) != 1 {
 		return wrong
 	}
-	if expires := string(s.Data[keyExpires]); expires != "" {
-		t, err := time.Parse(time.RFC3339, expires)
-		if err != nil || !now.Before(t) {
-			return refusal{http.StatusUnauthorized, "the token has expired: print a new one with: holt token create --role " + req.Role}
-		}
+	if expired(s, now) {
+		return refusal{http.StatusUnauthorized, "the token has expired: print a new one with: holt token create --role " + req.Role}
 	}
 	if role := string(s.Data[keyRole]); role != req.Role {
 		return refusal{http.StatusForbidden, fmt.Sprintf("the token is for a node of the role %s, not %s", role, req.Role)}

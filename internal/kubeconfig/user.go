@@ -1,0 +1,101 @@
+package kubeconfig
+
+import (
+	"context"
+	"crypto/x509/pkix"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	certificatesv1 "k8s.io/api/certificates/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+// The lifetimes that the cluster's signer grants.
+const minLifetime, maxLifetime = 10 * time.Minute, 365 * 24 * time.Hour
+
+var signingRequests = certificatesv1.SchemeGroupVersion.WithResource("certificatesigningrequests")
+
+// User is the subject of a client certificate.
+type User struct {
+	Name     string
+	Groups   []string
+	Lifetime time.Duration
+}
+
+// Validate refuses the cluster's own names, because their rights could not be withdrawn.
+func (u User) Validate() error {
+	if u.Name == "" {
+		return errors.New("--user must name the user")
+	}
+	for _, name := range append([]string{u.Name}, u.Groups...) {
+		if name == "" || name != strings.TrimSpace(name) || strings.ContainsFunc(name, unicode.IsControl) {
+			return fmt.Errorf("%q: a name must not be empty, begin or end with a space, or have control characters", name)
+		}
+		if strings.HasPrefix(name, "system:") {
+			return fmt.Errorf("%q is reserved for the cluster: choose another name, and bind a role such as cluster-admin to it", name)
+		}
+	}
+	if u.Lifetime < minLifetime || u.Lifetime > maxLifetime {
+		return fmt.Errorf("--ttl %s: it must be from 10m to 8760h", u.Lifetime)
+	}
+	return nil
+}
+
+// Issue makes a key, and gets its certificate by a CertificateSigningRequest that c approves. The key is never sent.
+func (u User) Issue(ctx context.Context, c *client.Client) (id pki.Identity, err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if id.AuthorityPEM, err = c.Fetch(ctx, join.PathCA); err != nil {
+		return id, err
+	}
+	r := &certificatesv1.CertificateSigningRequest{
+		ObjectMeta: metav1.ObjectMeta{GenerateName: "holt-kubeconfig-"},
+		Spec: certificatesv1.CertificateSigningRequestSpec{
+			SignerName: certificatesv1.KubeAPIServerClientSignerName, ExpirationSeconds: new(int32(u.Lifetime / time.Second)),
+			Usages: []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, certificatesv1.UsageClientAuth},
+		},
+	}
+	if r.Spec.Request, id.KeyPEM, err = pki.NewNamedRequest(pkix.Name{CommonName: u.Name, Organization: u.Groups}); err != nil {
+		return id, err
+	}
+	if err := c.Create(ctx, signingRequests, r); err != nil {
+		return id, err
+	}
+	r.Status.Conditions = []certificatesv1.CertificateSigningRequestCondition{{
+		Type: certificatesv1.CertificateApproved, Status: corev1.ConditionTrue, Reason: "HoltKubeconfig",
+	}}
+	if err := c.Update(ctx, signingRequests, r, "approval"); err != nil {
+		return id, err
+	}
+	if id.CertPEM, err = awaitCertificate(ctx, c, r.Name); err != nil {
+		return id, fmt.Errorf("the certificate was not issued: %w; see kubectl describe csr %s", err, r.Name)
+	}
+	return id, nil
+}
+
+func awaitCertificate(ctx context.Context, c *client.Client, name string) ([]byte, error) {
+	for {
+		var r certificatesv1.CertificateSigningRequest
+		if err := c.Get(ctx, signingRequests, "", name, &r); err != nil || len(r.Status.Certificate) > 0 {
+			return r.Status.Certificate, err
+		}
+		for _, condition := range r.Status.Conditions {
+			if condition.Type == certificatesv1.CertificateFailed {
+				return nil, errors.New(condition.Message)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
