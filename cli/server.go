@@ -85,6 +85,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "folder of these snapshots (default: snapshots in data-dir)")
 	balancers.add(cmd)
 	addAudit(cmd, &c)
+	addOIDC(cmd, &c.Authentication)
 	return cmd
 }
 

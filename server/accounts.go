@@ -8,7 +8,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/auth/tokens"
 )
 
@@ -25,6 +27,13 @@ func tokenAnswers(issuer *tokens.Authority, reader *tokens.Authenticator) map[sc
 		v1.WithKind("TokenReview"): func(ctx context.Context, q api.Review) error {
 			return reader.Review(ctx, q.Body.(*authenticationv1.TokenReview))
 		},
+	}
+}
+
+// needsCredentials exempts the routes for joining: a new machine has only its join token, which these routes check.
+func needsCredentials(config *oidc.Authenticator) func(path string) bool {
+	return func(path string) bool {
+		return path != join.PathCA && path != join.PathJoin && !config.AllowsAnonymous(path)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/server/audit"
+	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/keyring"
 )
 
@@ -66,6 +67,9 @@ type Config struct {
 
 	// NoSites turns the built-in Ingresses, Gateways and ACME off. The servers should agree on it.
 	NoSites bool
+
+	// Authentication configures OIDC issuers and anonymous requests. The servers should agree on it.
+	Authentication oidc.Options
 
 	// AuditLog is where requests are recorded; without a path they are not. AuditPolicyFile says which and how much;
 	// without it all are recorded, without their content.

@@ -29,6 +29,7 @@ import (
 	"github.com/holt-project/holt/server/api/discovery"
 	"github.com/holt-project/holt/server/api/openapi"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/auth/rbac"
 	"github.com/holt-project/holt/server/auth/review"
 	"github.com/holt-project/holt/server/auth/tokens"
@@ -76,6 +77,7 @@ type server struct {
 	observability *observability
 	// tokens makes the tokens of service accounts.
 	tokens *tokens.Authority
+	oidc   *oidc.Authenticator
 	agents *agents
 	// services reaches webhooks and other API servers.
 	services    *serviceclient.Pool
@@ -96,6 +98,10 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.validate(); err != nil {
 		return err
 	}
+	issuers, err := oidc.New(cfg.Authentication, Issuer, cfg.Log)
+	if err != nil {
+		return err
+	}
 	release, err := datadir.Lock(cfg.DataDir, "server")
 	if err != nil {
 		return err
@@ -106,7 +112,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	s := &server{cfg: &cfg, creds: creds, kinds: kinds.Builtin(), fields: managedfields.New(), keys: encryption.NewHolder(creds.ring),
-		tokens: tokens.NewAuthority(Issuer, time.Now)}
+		tokens: tokens.NewAuthority(Issuer, time.Now), oidc: issuers}
 	s.initial.Store(creds.initial)
 	s.store = fsm.New(s.kinds.Schema(), 0)
 	if s.observability, err = openObservability(s.cfg); err != nil {
@@ -213,6 +219,7 @@ func (s *server) serve(ctx context.Context) error {
 	wg.Go(func() { s.aggregation.servers.Run(running) })
 	wg.Go(func() { s.aggregation.metrics.Run(running) })
 	wg.Go(func() { s.sites.Run(running) })
+	wg.Go(func() { s.oidc.Run(running) })
 	wg.Go(func() { retireKinds(running) })
 	wg.Go(func() { memory.New().Run(running) })
 	wg.Go(func() {
@@ -267,11 +274,12 @@ func (s *server) handler() (http.Handler, error) {
 	maps.Copy(extra, s.backups.handlers())
 	maps.Copy(extra, s.tokens.Documents(s.store.View))
 	bearers := tokens.NewAuthenticator(s.tokens, state{s.store, s.raft})
+	bearers.External = s.oidc
 	answers := tokenAnswers(s.tokens, bearers)
 	maps.Copy(answers, reviews(review.NewDesk(authz, roles, time.Now)))
 	handler, err := api.New(api.Config{
 		Kinds: s.kinds, Store: storage.New(s.store, timed{replicated{s.raft}, s.observability.metrics}, 0), Leadership: s.raft,
-		Auth: auth.Requests{Tokens: bearers}, Authz: authz,
+		Auth: auth.Requests{Tokens: bearers}, Authz: authz, NeedsCredentials: needsCredentials(s.oidc),
 		Discovery: discovery.New(s.kinds, s.aggregation.catalog), OpenAPI: docs, Aggregator: s.aggregation.servers,
 		Streams:   map[string]func(http.ResponseWriter, *http.Request, auth.User){feed.Path: siteStream(s.sites)},
 		Extra:     extra,

@@ -51,6 +51,8 @@ type Config struct {
 	Leadership Leadership
 	Auth       Authenticator
 	Authz      Authorizer
+	// NeedsCredentials reports whether an anonymous request for the path gets 401. It may be nil.
+	NeedsCredentials func(path string) bool
 	// Discovery serves /api and /apis down to the group versions; OpenAPI serves /openapi/. nil answers 404.
 	Discovery, OpenAPI http.Handler
 	// Aggregator finds the other API servers. It may be nil.
@@ -127,4 +129,8 @@ func (c Config) withDefaults() Config {
 		c.Version = DefaultVersion
 	}
 	return c
+}
+
+func (c *Config) needsCredentials(path string) bool {
+	return c.NeedsCredentials != nil && c.NeedsCredentials(path)
 }

@@ -23,7 +23,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := begin(w, r)
 	defer x.end(s.cfg.Meter)
 	defer s.recovered(x, r)
-	if open := s.open.handler(r.URL.Path); open != nil {
+	if open := s.open.handler(r.URL.Path); open != nil && !s.cfg.needsCredentials(r.URL.Path) {
 		info := RequestInfo{Path: r.URL.Path, Verb: strings.ToLower(r.Method)}
 		x.is(s.cfg.Meter.Series(traffic(r, info, nil)))
 		s.audited(x, r, info.attributes(auth.User{Name: auth.Anonymous}), false)
@@ -56,6 +56,10 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 		return
 	}
 	s.log.Debug("request", "id", x.id, "user", user.Name, "verb", info.Verb, "path", info.Path)
+	if open := s.open.handler(r.URL.Path); open != nil {
+		open(x, r)
+		return
+	}
 	if s.front.takes(info) {
 		s.proxy(x, &request{http: r, info: info, user: user, query: r.URL.Query(), id: x.id})
 		return
@@ -282,6 +286,9 @@ func (s *Server) identify(r *http.Request) (user auth.User, forwarded bool, err 
 	user, err = s.cfg.Auth.Authenticate(r)
 	if err != nil {
 		s.log.Debug("authentication failed", "path", r.URL.Path, "error", err)
+		return user, false, apierrors.NewUnauthorized("Unauthorized")
+	}
+	if user.Name == auth.Anonymous && s.cfg.needsCredentials(r.URL.Path) {
 		return user, false, apierrors.NewUnauthorized("Unauthorized")
 	}
 	if len(r.Header.Values(headerUser)) == 0 || !fromServer(r, user) {

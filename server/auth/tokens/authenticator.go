@@ -36,8 +36,16 @@ type Identity struct {
 	Audiences []string
 }
 
+// External authenticates the tokens of other issuers. known is false for a token of an issuer that it does not know.
+type External interface {
+	User(ctx context.Context, token string) (user auth.User, known bool, err error)
+}
+
 // Authenticator tells whose a bearer token is.
 type Authenticator struct {
+	// External may be set before the first use. Its tokens are valid for the API's audiences only.
+	External External
+
 	authority *Authority
 	state     State
 	verified  *verified
@@ -53,6 +61,11 @@ func NewAuthenticator(authority *Authority, state State) *Authenticator {
 func (a *Authenticator) Authenticate(ctx context.Context, token string, audiences []string) (Identity, error) {
 	if len(audiences) == 0 {
 		audiences = a.authority.Audiences()
+	}
+	if meant := intersection(a.authority.Audiences(), audiences); a.External != nil && len(meant) > 0 {
+		if user, known, err := a.External.User(ctx, token); known {
+			return Identity{user, meant}, err
+		}
 	}
 	check := a.bootstrap
 	switch {

@@ -1,0 +1,96 @@
+package oidc
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+)
+
+// maxKeys bounds the work for a token that names no key.
+const maxKeys = 100
+
+// keySource tells where an issuer's keys are. Without authorityPEM the machine's CAs count.
+type keySource struct{ url, discoveryURL, authorityPEM string }
+
+// fetch follows the discovery document to the public signing keys.
+func (s keySource) fetch(ctx context.Context, timeout time.Duration) ([]jose.JSONWebKey, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: timeout, MaxResponseHeaderBytes: maxDocument}
+	defer transport.CloseIdleConnections()
+	if s.authorityPEM != "" {
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(s.authorityPEM))
+	}
+	client := &http.Client{Transport: onlyHTTPS{transport}}
+	var discovery struct {
+		Issuer string `json:"issuer"`
+		Keys   string `json:"jwks_uri"`
+	}
+	url := cmp.Or(s.discoveryURL, strings.TrimSuffix(s.url, "/")+"/.well-known/openid-configuration")
+	if err := getJSON(ctx, client, url, &discovery); err != nil {
+		return nil, err
+	}
+	if discovery.Issuer != s.url {
+		return nil, fmt.Errorf("%s names the issuer %.200q: the configured URL must be exactly the same", url, discovery.Issuer)
+	}
+	var set struct {
+		Keys []json.RawMessage `json:"keys"`
+	}
+	if err := getJSON(ctx, client, discovery.Keys, &set); err != nil {
+		return nil, err
+	}
+	if set.Keys == nil || len(set.Keys) > maxKeys {
+		return nil, fmt.Errorf("%s is not a set of at most %d keys", discovery.Keys, maxKeys)
+	}
+	var keys []jose.JSONWebKey
+	for _, raw := range set.Keys { // RFC 7517 says to ignore keys of unknown types
+		var key jose.JSONWebKey
+		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
+}
+
+func getJSON(ctx context.Context, client *http.Client, url string, out any) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s answers with status %d", url, response.StatusCode)
+	}
+	data, err := readDocument(response.Body)
+	if err == nil {
+		err = json.Unmarshal(data, out)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", url, err)
+	}
+	return nil
+}
+
+// onlyHTTPS refuses plain HTTP, also after a redirect.
+type onlyHTTPS struct{ next http.RoundTripper }
+
+func (o onlyHTTPS) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Scheme != "https" {
+		return nil, errors.New("keys must come over HTTPS")
+	}
+	return o.next.RoundTrip(r)
+}

@@ -1,0 +1,119 @@
+package oidc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+)
+
+// maxWaiting bounds the requests that wait for one issuer.
+const maxWaiting = 64
+
+var errSignature = errors.New("no key of the issuer verifies the token's signature")
+
+// keySet holds the keys of one issuer.
+type keySet struct {
+	source  keySource
+	latest  atomic.Pointer[fetchResult]
+	wanted  chan struct{} // asks for a fetch
+	waiting atomic.Int32
+}
+
+// fetchResult is immutable. After an error it has the keys of the last success.
+type fetchResult struct {
+	keys     []jose.JSONWebKey
+	err      error
+	started  time.Time
+	replaced chan struct{}
+}
+
+func newKeySet(source keySource) *keySet {
+	k := &keySet{source: source, wanted: make(chan struct{}, 1)}
+	k.latest.Store(&fetchResult{replaced: make(chan struct{})})
+	return k
+}
+
+// verify checks the signature. If no key fits, it waits for a fresh fetch, because the issuer may have a new key.
+func (k *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) error {
+	fits := func(key jose.JSONWebKey) bool {
+		if id := token.Signatures[0].Header.KeyID; id != "" && id != key.KeyID {
+			return false
+		}
+		_, err := token.Verify(key.Key)
+		return err == nil
+	}
+	for arrived := time.Now(); ; {
+		latest := k.latest.Load()
+		switch {
+		case slices.ContainsFunc(latest.keys, fits):
+			return nil
+		case latest.err == nil && latest.started.After(arrived):
+			return errSignature
+		}
+		if err := k.refetch(ctx, latest); err != nil {
+			return fmt.Errorf("%w, and its keys cannot be fetched: %w", errSignature, err)
+		}
+	}
+}
+
+// refetch asks for the result after latest. It does not wait for an issuer that has failed.
+func (k *keySet) refetch(ctx context.Context, latest *fetchResult) error {
+	select {
+	case k.wanted <- struct{}{}:
+	default:
+	}
+	if latest.err != nil {
+		return latest.err
+	}
+	defer k.waiting.Add(-1)
+	if k.waiting.Add(1) > maxWaiting {
+		return errors.New("too many requests wait for them")
+	}
+	select {
+	case <-latest.replaced:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// run fetches the keys until ctx ends: at once, when a request asks, and now and then to forget withdrawn keys.
+func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
+	for {
+		old, next := k.latest.Load(), &fetchResult{started: time.Now(), replaced: make(chan struct{})}
+		next.keys, next.err = k.source.fetch(ctx, t.fetch)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case next.err != nil && old.err == nil:
+			log.Warn("the keys of an OIDC issuer cannot be fetched; known keys stay valid", "issuer", k.source.url, "error", next.err)
+		case next.err == nil && old.err != nil:
+			log.Info("an OIDC issuer answers again", "issuer", k.source.url)
+		}
+		again := t.refresh
+		if next.err != nil {
+			next.keys, again = old.keys, 10*t.pause
+		}
+		k.latest.Store(next)
+		close(old.replaced)
+		if !sleep(ctx, t.pause, nil) || !sleep(ctx, again-t.pause, k.wanted) {
+			return
+		}
+	}
+}
+
+// sleep reports whether ctx has outlasted the wait.
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	case <-wake:
+	}
+	return ctx.Err() == nil
+}

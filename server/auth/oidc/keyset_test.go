@@ -1,0 +1,67 @@
+package oidc
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/server/auth/oidc/oidctest"
+)
+
+func TestRotation(t *testing.T) {
+	i := oidctest.Start(t)
+	o, old := configured(t, entry(i)+bySubject), i.Token(t, nil)
+	asked, periodic := start(t, o), start(t, o, func(a *Authenticator) { a.timing.refresh = 20 * time.Millisecond })
+	expect(t, asked, old, "{ann ")
+	expect(t, periodic, old, "{ann ")
+	i.Rotate(t)
+	expect(t, asked, i.Token(t, nil), "{ann ")
+	expect(t, asked, old, "signature")
+	await(t, periodic, old, "signature")
+}
+
+func TestHungIssuerDelaysOnlyUnknownKeys(t *testing.T) {
+	hung, healthy := oidctest.Start(t), oidctest.Start(t)
+	o, old := configured(t, entry(hung)+bySubject+entry(healthy)+bySubject), hung.Token(t, nil)
+	a := start(t, o)
+	expect(t, a, old, "{ann ")
+	hung.Fault.Store(new(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })))
+	unknown := healthy.Token(t, claims{"iss": hung.URL})
+	answers := make(chan string, maxWaiting+1)
+	for range cap(answers) {
+		go func() { answers <- answer(t, a, unknown) }()
+	}
+	if got := <-answers; !strings.Contains(got, "too many requests") {
+		t.Errorf("the first answer: %s", got)
+	}
+	expect(t, a, old, "{ann ")
+	healthy.Rotate(t)
+	expect(t, a, healthy.Token(t, nil), "{ann ")
+	expect(t, start(t, o, func(a *Authenticator) { a.timing.wait = time.Millisecond }), old, "deadline exceeded")
+}
+
+func TestBrokenIssuerKeepsItsKeys(t *testing.T) {
+	i := oidctest.Start(t)
+	a := start(t, configured(t, entry(i)+bySubject))
+	old, unknown := i.Token(t, nil), oidctest.Start(t).Token(t, claims{"iss": i.URL})
+	expect(t, a, old, "{ann ")
+	const discovery = `{"issuer": %q, "jwks_uri": %q}`
+	for want, body := range map[string]string{
+		"invalid character": "<html>",
+		"larger than":       strings.Repeat(" ", maxDocument+1),
+		"exactly the same":  fmt.Sprintf(discovery, i.URL+"/", i.URL),
+		"over HTTPS":        fmt.Sprintf(discovery, i.URL, strings.Replace(i.URL, "https", "http", 1)),
+		"not a set":         fmt.Sprintf(discovery, i.URL, i.URL),
+	} {
+		i.Fault.Store(new(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) })))
+		await(t, a, unknown, want)
+		expect(t, a, old, "{ann ")
+	}
+	i.Rotate(t)
+	i.Fault.Store(nil)
+	await(t, a, i.Token(t, nil), "{ann ")
+	withoutCA := start(t, Options{IssuerURL: i.URL, ClientID: "holt", SigningAlgorithms: []string{"ES256"}})
+	expect(t, withoutCA, i.Token(t, nil), "failed to verify certificate")
+}

@@ -1,0 +1,105 @@
+package server_test
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	authenticationv1 "k8s.io/api/authentication/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/auth/oidc/oidctest"
+	"github.com/holt-project/holt/server/membership"
+)
+
+// documentedLogin writes the example of docs/login.md, for the test's issuer.
+func documentedLogin(t *testing.T, issuer *oidctest.Issuer) string {
+	page, err := os.ReadFile("../docs/login.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, example, _ := strings.Cut(string(page), "```yaml\n")
+	example, _, _ = strings.Cut(example, "```")
+	before, after, found := strings.Cut(example, "https://login.example.com")
+	if !found {
+		t.Fatal("the page has another issuer")
+	}
+	path := filepath.Join(t.TempDir(), "authentication.yaml")
+	if err := os.WriteFile(path, fmt.Appendf(nil, "%s%s\n    certificateAuthority: %q%s", before, issuer.URL, issuer.AuthorityPEM, after), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestLoginByOIDC(t *testing.T) {
+	issuer := oidctest.Start(t)
+	first, second := config(t, "s1"), config(t, "s2")
+	first.Authentication.ConfigFile = documentedLogin(t, issuer)
+	run(t, first)
+	admin := api(t, first)
+	err := admin.Create(t.Context(), rbacv1.SchemeGroupVersion.WithResource("rolebindings"), &rbacv1.RoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "devs"},
+		RoleRef:    rbacv1.RoleRef{Kind: "ClusterRole", Name: "cluster-admin"}, Subjects: []rbacv1.Subject{{Kind: "Group", Name: "staff:devs"}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := admin.Create(t.Context(), configMaps, note("a")); err != nil {
+		t.Fatal(err)
+	}
+	second.Authentication = first.Authentication
+	second.Token, second.Join = readToken(t, first, "server-token"), []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
+	run(t, second)
+	ann := issuer.Token(t, map[string]any{"email": "ann@example.com", "hd": "example.com", "groups": "devs"})
+	for i, r := range []struct {
+		token, method, path string
+		want                int
+	}{
+		{ann, http.MethodDelete, "/api/v1/namespaces/default/configmaps/a", 200},
+		{ann, http.MethodGet, "/api/v1/namespaces/kube-system/secrets", 403},
+		{ann, http.MethodGet, "/version", 200},
+		{issuer.Token(t, map[string]any{"email": "bob@example.org", "hd": "example.org"}), http.MethodGet, "/api", 401},
+		{"", http.MethodGet, "/livez", 200},
+		{"", http.MethodGet, "/version", 401},
+		{"", http.MethodGet, "/api", 401},
+	} {
+		if code, body := bearing(t, second, r.token, r.method, r.path); code != r.want {
+			t.Errorf("request %d for %s: %d %s, want %d", i, r.path, code, body, r.want)
+		}
+	}
+	for want, audiences := range map[string][]string{"ann@example.com": nil, "": {"vault"}} {
+		r := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: ann, Audiences: audiences}}
+		err := admin.Create(t.Context(), authenticationv1.SchemeGroupVersion.WithResource("tokenreviews"), r)
+		if err != nil || r.Status.User.Username != want {
+			t.Errorf("review for %v: %+v, %v", audiences, r.Status, err)
+		}
+	}
+}
+
+func TestRevokedTokenAdmitsNobody(t *testing.T) {
+	c := config(t, "s1")
+	run(t, c)
+	admin := api(t, c)
+	token, err := pki.ParseToken(readToken(t, c, "agent-token"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := join.Join(t.Context(), admin.Servers(), token, "a", c.Bind.String()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := membership.RevokeToken(t.Context(), admin, token.ID); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := join.Join(t.Context(), admin.Servers(), token, "b", c.Bind.String()); err == nil || !strings.Contains(err.Error(), "not valid") {
+		t.Errorf("joining with a revoked token: %v", err)
+	}
+	if left, err := membership.ListTokens(t.Context(), admin); err != nil || len(left) != 1 || left[0].Role != pki.RoleServer {
+		t.Errorf("left are %v, %v", left, err)
+	}
+}
