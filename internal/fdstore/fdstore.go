@@ -24,16 +24,20 @@ const (
 func Take() map[string]*os.File {
 	ours := os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()) || os.Getenv(parentVariable) == strconv.Itoa(os.Getppid())
 	count, names := os.Getenv("LISTEN_FDS"), strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
-	for _, variable := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", parentVariable} {
+	fds := passedByExec()
+	for _, variable := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", parentVariable, execVariable} {
 		_ = os.Unsetenv(variable) // the name is valid
 	}
-	files := map[string]*os.File{}
-	if !ours || count != strconv.Itoa(len(names)) {
-		return files
+	if ours && count == strconv.Itoa(len(names)) {
+		for i, name := range names {
+			fds[name] = firstFD + i
+		}
 	}
-	for i, name := range names {
-		unix.CloseOnExec(firstFD + i)
-		files[name] = os.NewFile(uintptr(firstFD+i), name)
+	files := map[string]*os.File{}
+	for name, fd := range fds {
+		unix.CloseOnExec(fd)
+		_ = keep(name, fd) // a process that has just started has descriptors left
+		files[name] = os.NewFile(uintptr(fd), name)
 	}
 	return files
 }
@@ -45,12 +49,14 @@ func Put(name string, socket syscall.Conn) error {
 		return err
 	}
 	var sendErr error
-	err = raw.Control(func(fd uintptr) { sendErr = notify(putPrefix+name, unix.UnixRights(int(fd))) })
+	err = raw.Control(func(fd uintptr) {
+		sendErr = errors.Join(keep(name, int(fd)), notify(putPrefix+name, unix.UnixRights(int(fd))))
+	})
 	return errors.Join(err, sendErr)
 }
 
 // Remove closes the stored copy of a socket.
-func Remove(name string) error { return notify(removePrefix+name, nil) }
+func Remove(name string) error { return errors.Join(keep(name, -1), notify(removePrefix+name, nil)) }
 
 func notify(message string, rights []byte) error {
 	address := os.Getenv("NOTIFY_SOCKET")
