@@ -48,6 +48,9 @@ type Fence struct {
 	asked time.Duration // when the last question was begun that was answered with yes; guarded by mu
 	told  bool          // that the servers do not answer; guarded by mu
 
+	renewing sync.Mutex    // held while the shims are told
+	extended time.Duration // no pod dies before; guarded by renewing
+
 	// free are the pods that are known to have no time at which they die. It belongs to Run.
 	free map[types.UID]bool
 }
@@ -115,6 +118,8 @@ func (f *Fence) Run(ctx context.Context) {
 
 // renew asks for all pods at once, and tells each one's shim.
 func (f *Fence) renew(ctx context.Context) {
+	f.renewing.Lock()
+	defer f.renewing.Unlock()
 	var exclusive bool
 	until, free := map[*corev1.Pod]time.Duration{}, map[types.UID]bool{}
 	for _, pod := range f.cfg.Pods() {
@@ -132,7 +137,7 @@ func (f *Fence) renew(ctx context.Context) {
 		asked, err := f.ask(ctx, 0)
 		for pod, term := range until {
 			if term > 0 && err == nil {
-				until[pod] = asked + term
+				until[pod] = max(asked+term, f.extended)
 			} else if term > 0 {
 				delete(until, pod)
 			}
@@ -141,6 +146,21 @@ func (f *Fence) renew(ctx context.Context) {
 	for _, pod := range f.tell(ctx, until) {
 		free[pod.UID] = until[pod] == 0
 	}
+}
+
+// Extend lets the pods run through a restart of the agent. The caller has written fence.RestartAnnotation with this
+// downtime, after began.
+func (f *Fence) Extend(ctx context.Context, began, downtime time.Duration) {
+	f.renewing.Lock()
+	defer f.renewing.Unlock()
+	f.extended = began + downtime
+	until := map[*corev1.Pod]time.Duration{}
+	for _, pod := range f.cfg.Pods() {
+		if fence.Exclusive(pod) {
+			until[pod] = began + max(downtime, fence.Term(pod))
+		}
+	}
+	f.tell(ctx, until)
 }
 
 // tell calls all shims at once, so that one that hangs keeps nobody waiting, and returns the pods that know.

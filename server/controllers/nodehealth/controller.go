@@ -40,7 +40,7 @@ func New(members Members, gossipPort uint16, elected time.Time) controllers.Cont
 			leases:  leaseHolder,
 		},
 		Wake: members.Changed,
-		Plan: planner{members, gossipPort, elected, map[string]report{}}.plan,
+		Plan: planner{members, gossipPort, elected, map[string]report{}, restarts{}}.plan,
 	}
 }
 
@@ -49,6 +49,7 @@ type planner struct {
 	gossipPort uint16
 	elected    time.Time
 	reports    map[string]report // by node
+	restarts   restarts
 }
 
 // report is when a node became ready, by its agent's clock and by the leader's.
@@ -59,12 +60,22 @@ func (h planner) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Pla
 	stored, ok := v.Get(key)
 	if !ok {
 		delete(h.reports, key.Name)
+		delete(h.restarts, key.Name)
 		return p
 	}
 	node := stored.Value.(*corev1.Node)
 	alive, since := h.members.Agent(node.Name)
 	reported := h.readySince(node, now)
-	switch graceEnds := h.graceEnds(v, node, since, reported); {
+	restartEnds := h.restarts.ends(node, now)
+	if now.Before(restartEnds) {
+		p.At(restartEnds)
+	} else if !restartEnds.IsZero() {
+		next := node.DeepCopy()
+		delete(next.Annotations, fence.RestartAnnotation)
+		p.Update("nodes", next)
+		return p
+	}
+	switch graceEnds := later(restartEnds, h.graceEnds(v, node, since, reported)); {
 	case alive && slices.ContainsFunc(node.Status.Conditions, aboutGossip):
 		next := node.DeepCopy()
 		next.Status.Conditions = slices.DeleteFunc(next.Status.Conditions, aboutGossip)

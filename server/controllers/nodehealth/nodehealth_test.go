@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/fence"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodehealth"
 )
@@ -261,4 +262,23 @@ func TestAgentWhoseClockIsAhead(t *testing.T) {
 	w.Now = w.Now.Add(time.Second)
 	w.pool.alive["n1"], w.pool.lost = false, w.Now
 	w.want(corev1.ConditionUnknown, unreachable...)
+}
+
+func TestAnAnnouncedRestartIsNoLoss(t *testing.T) {
+	w := newWorld(t)
+	ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { // the agent's clock is wrong
+		n.Annotations = map[string]string{fence.RestartAnnotation: fence.Restart(time.Minute, time.Time{})}
+	})
+	w.pool.alive["n1"] = false
+	for range 2 { // the next leader counts anew
+		w.loop = w.Loop(nodehealth.New(w.pool, 7946, w.Now))
+		w.want(corev1.ConditionTrue)
+		w.Now = w.Now.Add(time.Minute)
+		w.want(corev1.ConditionTrue)
+	}
+	w.Now = w.Now.Add(time.Second)
+	w.want(corev1.ConditionUnknown, unreachable...)
+	if left := w.node().Annotations; len(left) > 0 {
+		t.Errorf("the Node keeps %v", left)
+	}
 }

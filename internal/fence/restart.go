@@ -1,0 +1,27 @@
+package fence
+
+import (
+	"strings"
+	"time"
+)
+
+// RestartAnnotation of a Node announces a restart of its agent. A leader does not give the node up for the announced
+// time, counted from when it sees the value. So the pods may run for that time, counted from before the write. Only the
+// leader removes the annotation.
+const RestartAnnotation = "holt.dev/restarting"
+
+// MaxDowntime bounds the time that an agent may announce.
+const MaxDowntime = 15 * time.Minute
+
+// Restart returns a value of RestartAnnotation. The date only tells one restart from the next.
+func Restart(downtime time.Duration, now time.Time) string {
+	return downtime.String() + " from " + now.UTC().Format(time.RFC3339Nano)
+}
+
+// RestartGrace returns how long a leader waits for a node with this value. It is zero for a malformed value.
+func RestartGrace(value string) time.Duration {
+	text, _, _ := strings.Cut(value, " ")
+	downtime, _ := time.ParseDuration(text)
+	downtime = min(max(downtime, 0), MaxDowntime)
+	return downtime + downtime/drift
+}
