@@ -115,6 +115,7 @@ func (f *filter) remove() error {
 	return f.commit(func(c *nftables.Conn) error {
 		c.AddTable(table)
 		c.DelTable(table)
+		deleteHoldTable(c)
 		return nil
 	})
 }
