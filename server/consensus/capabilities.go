@@ -15,7 +15,8 @@ type Capabilities struct {
 	Resources []string `json:"resources"`
 }
 
-func capabilitiesOf(store *fsm.Store) *Capabilities {
+// CapabilitiesOf returns the capabilities of this build with the kinds of the store.
+func CapabilitiesOf(store *fsm.Store) *Capabilities {
 	return &Capabilities{Log: fsm.LogFormat(), Snapshot: fsm.SnapshotFormat(), Resources: store.Resources()}
 }
 

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,10 +17,13 @@ type Group struct {
 	store    *fsm.Store
 	members  *membership
 	handover *handover
+	gate     *kindGate
 }
 
 // Group returns the members as this server sees them.
-func (s *Server) Group() *Group { return &Group{s.cfg, s.store, s.members, s.handover} }
+func (s *Server) Group() *Group {
+	return &Group{s.cfg, s.store, s.members, s.handover, s.proposer.gate}
+}
 
 // Members is Server.Members.
 func (g *Group) Members() []Member { return g.members.list() }
@@ -35,6 +39,20 @@ func (g *Group) Observe(ctx context.Context) []Observed { return g.members.obser
 // without the server; with ErrNotMember if there is none of that name. Only the leader can tell.
 func (g *Group) Removable(ctx context.Context, name string) error {
 	return g.members.removable(ctx, name)
+}
+
+// CheckReplacement fails with ErrIncompatible unless a build with these capabilities can take this server's place, and
+// this build can take the place back.
+func (g *Group) CheckReplacement(c *Capabilities) error {
+	defer g.members.changing.take()()
+	if err := g.gate.admit(c); err != nil {
+		return err
+	}
+	if g.members.capabilities.reads(c) != nil {
+		return fmt.Errorf("%w: it writes log format %d and snapshot format %d, and this server does not read both",
+			ErrIncompatible, c.Log.Newest, c.Snapshot.Newest)
+	}
+	return nil
 }
 
 // Remove takes the server out of the cluster, even if that costs the majority: see Removable. Only the leader can do

@@ -142,3 +142,20 @@ func TestCustomObjectsWaitForAllMembers(t *testing.T) {
 		t.Errorf("the first custom object, while a member is down: %v", err)
 	}
 }
+
+func TestReplacementMustReadTheState(t *testing.T) {
+	c := newCluster(t, 1, steady)
+	old := consensus.CapabilitiesOf(c.leader().store)
+	c.upgrade(c.servers[0])
+	check := c.leader().Group().CheckReplacement
+	if err := check(old); err != nil {
+		t.Errorf("while the kind is unused: %v", err)
+	}
+	c.write(createWidget(t, "w"))
+	wantError(t, check(old), consensus.ErrIncompatible, widgets)
+	next := consensus.CapabilitiesOf(c.leader().store)
+	next.Log.Newest++
+	wantError(t, check(next), consensus.ErrIncompatible, "it writes log format")
+	next.Log.Oldest = next.Log.Newest
+	wantError(t, check(next), consensus.ErrIncompatible, "it does not read log format")
+}

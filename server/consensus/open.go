@@ -118,7 +118,7 @@ func (s *Server) assemble(logs raft.LogStore) *answerer {
 	s.leadership = newLeadership(s.cfg, s.life, s.engine.raft, s.self)
 	peers := newPeers(s.life, s.engine.mux, s.engine.trans, s.engine.raft, s.self)
 	s.members = &membership{changing: newTurn(), cluster: s.cfg.Cluster, life: s.life, leadership: s.leadership, peers: peers,
-		trans: s.engine.trans, raft: s.engine.raft, capabilities: capabilitiesOf(s.store)}
+		trans: s.engine.trans, raft: s.engine.raft, capabilities: CapabilitiesOf(s.store)}
 	s.reads = newReads(s.members, s.store, logs)
 	s.proposer = newProposer(s.leadership, &kindGate{members: s.members, store: s.store, logs: logs, agreed: map[string]uint64{}})
 	s.handover = &handover{life: s.life, leadership: s.leadership, members: s.members, peers: peers,
