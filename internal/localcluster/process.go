@@ -14,6 +14,8 @@ import (
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/upgrade"
 )
 
 // child is a host's process that this handle started.
@@ -32,6 +34,12 @@ func (h *host) spawn() error {
 	cmd := exec.Command(h.Command[0], h.Command[1:]...)
 	cmd.Dir = "/"
 	cmd.Env = append(os.Environ(), h.env...)
+	// The hosts share one binary, so holt upgrade gives each host its own.
+	upgraded := filepath.Join(h.paths.dir, "holt")
+	cmd.Env = append(cmd.Env, upgrade.InstallVariable+"="+upgraded)
+	if _, err := os.Stat(upgraded); err == nil {
+		cmd.Path = upgraded
+	}
 	cmd.Stdout, cmd.Stderr = log, log
 	err = onDisposableThread(func() error {
 		birthplace, err := h.groups.enter(filepath.Join(h.cgroup, mainCgroup))

@@ -1,0 +1,12 @@
+package upgrade
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestLackOfSpace(t *testing.T) {
+	if err := checkSpace(t.TempDir(), 1<<62); err == nil || !strings.Contains(err.Error(), "make room") {
+		t.Errorf("got %v", err)
+	}
+}

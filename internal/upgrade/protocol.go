@@ -1,0 +1,69 @@
+package upgrade
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"io"
+	"time"
+)
+
+const (
+	// Path is the route of a server's or an agent's own process. Servers forward Path/servers/NAME and Path/nodes/NAME.
+	//
+	//	GET                      returns the Status, as do all others
+	//	PUT    ?sha256=&size=    stages the body
+	//	POST   ?sha256=&timeout= begins the trial of the staged binary
+	//	DELETE                   removes the staged binary
+	Path = "/holt/v1/upgrade"
+	// ProofHeader carries Proof to an agent.
+	ProofHeader = "X-Holt-Upgrade"
+	// InstallVariable names the file that an upgrade replaces, if that is not the running binary.
+	InstallVariable = "HOLT_UPGRADE_INSTALL"
+
+	// MaxSize bounds a binary, in bytes.
+	MaxSize = 512 << 20
+	// MinTimeout and MaxTimeout bound the time that a new binary gets to become ready.
+	MinTimeout, MaxTimeout = time.Second, 10 * time.Minute
+	// StopTimeout bounds the time that the old binary takes to stop its work.
+	StopTimeout = 90 * time.Second
+)
+
+// Status describes one process.
+type Status struct {
+	Version string `json:"version"`
+	Arch    string `json:"arch"`
+	// Running and Staged are SHA-256 sums of binaries.
+	Running string `json:"running"`
+	Staged  string `json:"staged,omitempty"`
+	Ready   bool   `json:"ready"`
+	Trial   bool   `json:"trial,omitempty"`
+	// Failure says why the last trial failed.
+	Failure  string `json:"failure,omitempty"`
+	OptedOut bool   `json:"optedOut,omitempty"`
+	// Child marks the agent of holt server --agent, which is upgraded with its server.
+	Child bool `json:"child,omitempty"`
+}
+
+// Description is the output of holt upgrade describe.
+type Description struct {
+	Version string `json:"version"`
+	// Capabilities are the formats and kinds of a server.
+	Capabilities json.RawMessage `json:"capabilities"`
+}
+
+// Proof shows an agent that a server has authorized the request as an upgrade. The server's certificate is not enough,
+// because users of nodes/proxy arrive with it too.
+func Proof(gossipKey []byte) string {
+	mac := hmac.New(sha256.New, gossipKey)
+	mac.Write([]byte(Path))
+	return hex.EncodeToString(mac.Sum(nil))
+}
+
+// Sum returns the SHA-256 sum of all that r reads.
+func Sum(r io.Reader) (string, error) {
+	hash := sha256.New()
+	_, err := io.Copy(hash, r)
+	return hex.EncodeToString(hash.Sum(nil)), err
+}

@@ -1,0 +1,62 @@
+package rollout
+
+import (
+	"debug/buildinfo"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/holt-project/holt/internal/upgrade"
+)
+
+const mainPackage = "github.com/holt-project/holt"
+
+// Binary is a file with a build of holt.
+type Binary struct {
+	Path, Arch, Sum string
+	Size            int64
+}
+
+// ReadBinaries returns the files by architecture. It does not run them.
+func ReadBinaries(paths []string) (map[string]Binary, error) {
+	binaries := map[string]Binary{}
+	for _, path := range paths {
+		b, err := readBinary(path)
+		if err != nil {
+			return nil, fmt.Errorf("--to %s: %w", path, err)
+		}
+		if other, ok := binaries[b.Arch]; ok {
+			return nil, fmt.Errorf("%s and %s are both for %s: give one file for each architecture", other.Path, path, b.Arch)
+		}
+		binaries[b.Arch] = b
+	}
+	return binaries, nil
+}
+
+func readBinary(path string) (Binary, error) {
+	notHolt := errors.New("it is not a holt binary for Linux: unpack the archive, and name the file holt in it")
+	info, err := os.Stat(path)
+	if err != nil {
+		return Binary{}, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > upgrade.MaxSize {
+		return Binary{}, notHolt
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return Binary{}, err
+	}
+	defer f.Close()
+	build, err := buildinfo.Read(f)
+	if err != nil || build.Path != mainPackage {
+		return Binary{}, notHolt
+	}
+	b := Binary{Path: path, Size: info.Size()}
+	for _, s := range build.Settings {
+		if s.Key == "GOARCH" {
+			b.Arch = s.Value
+		}
+	}
+	b.Sum, err = upgrade.Sum(f)
+	return b, err
+}

@@ -1,0 +1,201 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/upgrade"
+)
+
+const (
+	// fanOut is how many members are asked, or get their binary, at once.
+	fanOut = 4
+	// patience is how long a failing request is repeated, and how long an unhealthy cluster is waited for at least.
+	patience = time.Minute
+)
+
+// API is the cluster, with the rights of an administrator.
+type API interface {
+	Do(ctx context.Context, r client.Request, out any) error
+}
+
+// Options are the flags of holt upgrade.
+type Options struct {
+	Binaries  map[string]Binary
+	Parallel  int
+	Timeout   time.Duration
+	SkipNodes []string
+	DryRun    bool
+}
+
+type rollout struct {
+	Options
+	api API
+	out *log.Logger
+}
+
+// Run upgrades the cluster, and prints each step. It stops at the first failure.
+func Run(ctx context.Context, api API, o Options, out io.Writer) error {
+	r := &rollout{Options: o, api: api, out: log.New(out, "", 0)}
+	pending, err := r.plan(ctx)
+	servers, nodes := withRole(pending, roleServer), withRole(pending, roleNode)
+	stage := func(m *member) error { return r.stage(ctx, m) }
+	if err == nil {
+		err = forEach(servers, 1, stage) // the disks of a majority stay quiet
+	}
+	if err == nil {
+		err = forEach(nodes, fanOut, stage)
+	}
+	switch {
+	case err != nil:
+		err = fmt.Errorf("nothing was changed:\n%w", err)
+	case o.DryRun:
+		r.out.Printf("all checks passed: %d to upgrade", len(pending))
+	default:
+		if err = r.restartAll(ctx, servers, nodes); err == nil {
+			r.out.Printf("done: %d upgraded", len(pending))
+			return nil
+		}
+		err = fmt.Errorf("%w\nthe upgrade has stopped: run it again to resume, or with the old binary to undo it", err)
+	}
+	if ctx.Err() != nil {
+		return errors.New("interrupted: a restarting machine finishes or goes back by itself; run the command again to resume")
+	}
+	_ = forEach(pending, fanOut, func(m *member) error { // a member also removes the binary when it stops
+		return r.do(ctx, client.Request{Method: http.MethodDelete, Path: m.path()}, nil)
+	})
+	return err
+}
+
+// plan waits for a healthy cluster, and returns the members to upgrade.
+func (r *rollout) plan(ctx context.Context) (pending []*member, err error) {
+	var servers, nodes []*member
+	if err := r.retry(ctx, max(patience, r.Timeout), func() error {
+		var serversErr, nodesErr error
+		if servers, serversErr = r.servers(ctx); servers != nil {
+			nodes, nodesErr = r.nodes(ctx)
+		}
+		return errors.Join(serversErr, nodesErr)
+	}); err != nil {
+		return nil, err
+	}
+	for _, m := range slices.Concat(servers, nodes) {
+		switch b, ok := r.Binaries[m.Arch]; {
+		case m.Child:
+		case m.Running == b.Sum:
+			r.out.Printf("%s: runs the binary already", m)
+		case m.OptedOut:
+			r.out.Printf("%s: skipped, because it has --remote-upgrade=false; run install.sh on its machine", m)
+		case !ok:
+			err = errors.Join(err, fmt.Errorf("%s needs a binary for %s: add it with another --to", m, m.Arch))
+		default:
+			pending = append(pending, m)
+		}
+	}
+	if len(servers) < 3 && len(withRole(pending, roleServer)) > 0 {
+		r.out.Print("with fewer than three servers, the API pauses while a server restarts")
+	}
+	return pending, err
+}
+
+func (r *rollout) stage(ctx context.Context, m *member) error {
+	b := r.Binaries[m.Arch]
+	if m.Staged == b.Sum {
+		return nil
+	}
+	if err := r.retry(ctx, patience, func() error {
+		return r.do(ctx, client.Request{Method: http.MethodPut, Path: m.path(), Query: fmt.Sprintf("sha256=%s&size=%d", b.Sum, b.Size),
+			ContentType: "application/octet-stream", Body: func() (io.ReadCloser, error) { return os.Open(b.Path) }}, nil)
+	}); err != nil {
+		return fmt.Errorf("%s: %w", m, err)
+	}
+	r.out.Printf("%s: has accepted the binary", m)
+	return nil
+}
+
+func (r *rollout) restartAll(ctx context.Context, servers, nodes []*member) error {
+	pending := map[string]bool{}
+	for _, m := range servers {
+		pending[m.name] = true
+	}
+	for {
+		var next *member
+		if err := r.retry(ctx, patience, func() (err error) { next, err = r.nextServer(ctx, pending); return err }); err != nil {
+			return err
+		}
+		if next == nil {
+			break
+		}
+		if err := r.restart(ctx, next); err != nil {
+			return err
+		}
+		delete(pending, next.name)
+	}
+	var failed atomic.Bool
+	return forEach(nodes, r.Parallel, func(m *member) error {
+		if failed.Load() {
+			return nil
+		}
+		err := r.restart(ctx, m)
+		failed.CompareAndSwap(false, err != nil)
+		return err
+	})
+}
+
+// nextServer returns a pending follower, or the former leader after a transfer, or nil. It fails unless all servers are healthy.
+func (r *rollout) nextServer(ctx context.Context, pending map[string]bool) (*member, error) {
+	servers, err := r.servers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var leader *member
+	for _, m := range servers {
+		switch {
+		case !pending[m.name]:
+		case m.leads && len(servers) > 1:
+			leader = m
+		default:
+			return m, nil
+		}
+	}
+	if leader == nil {
+		return nil, nil
+	}
+	bounded, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	// A refused transfer is worth repeating.
+	if err := r.api.Do(bounded, client.Request{Method: http.MethodPost, Path: join.PathMembers + "/transfer", Body: struct{}{}}, nil); err != nil {
+		return nil, fmt.Errorf("%s: transfer leadership: %w", leader, err)
+	}
+	r.out.Printf("%s: has transferred leadership", leader)
+	return leader, nil
+}
+
+// restart returns when the member's trial has ended.
+func (r *rollout) restart(ctx context.Context, m *member) error {
+	sum, from := r.Binaries[m.Arch].Sum, m.Version
+	if err := r.retry(ctx, patience, func() error {
+		return r.do(ctx, client.Request{Method: http.MethodPost, Path: m.path(), Query: fmt.Sprintf("sha256=%s&timeout=%s", sum, r.Timeout)}, nil)
+	}); err != nil {
+		return fmt.Errorf("%s: %w", m, err)
+	}
+	r.out.Printf("%s: restarting", m)
+	if err := r.retry(ctx, upgrade.StopTimeout+r.Timeout+patience, func() error { return r.refresh(ctx, m) }); err != nil {
+		return fmt.Errorf("%s has not come back, see its log: %w", m, err)
+	}
+	if m.Running != sum {
+		return fmt.Errorf("%s went back to %s, because %s; its log has the details", m, m.Version, m.Failure)
+	}
+	r.out.Printf("%s: upgraded from %s to %s", m, from, m.Version)
+	return nil
+}

@@ -1,0 +1,104 @@
+package upgrade
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/holt-project/holt/internal/datadir"
+)
+
+const describeTimeout = 30 * time.Second
+
+// stage keeps the binary only if it passes all checks.
+func (p *Process) stage(ctx context.Context, content io.Reader, sum string, size int64, accept func(Description) error) (err error) {
+	if err := errors.Join(p.discard(), os.Mkdir(string(p.folder), 0o700)); err != nil {
+		return fmt.Errorf("%w: make the folder of %s writable, or set --remote-upgrade=false", err, p.installed)
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, p.discard())
+		}
+	}()
+	if err := checkSpace(filepath.Dir(p.installed), size); err != nil {
+		return err
+	}
+	got, err := writeBinary(p.folder.binary(), io.LimitReader(content, size+1))
+	if err != nil {
+		return err
+	}
+	if got != sum {
+		return fmt.Errorf("the binary arrived with the SHA-256 sum %s instead of %s: send it again", got, sum)
+	}
+	if err := p.check(ctx, accept); err != nil {
+		return err
+	}
+	p.setState(sum, false)
+	return nil
+}
+
+func (p *Process) discard() error {
+	p.setState("", false)
+	return p.folder.remove()
+}
+
+// check runs the staged binary, which also reads this process's flags and configuration file.
+func (p *Process) check(ctx context.Context, accept func(Description) error) error {
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	for {
+		cmd := exec.CommandContext(ctx, p.folder.binary(), append([]string{"upgrade", "describe", "--"}, os.Args[1:]...)...)
+		cmd.WaitDelay = describeTimeout
+		out, err := cmd.Output()
+		if errors.Is(err, syscall.ETXTBSY) && pause(ctx, pollInterval) { // a forked child still has the file open
+			continue
+		}
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+			err = fmt.Errorf("%w: %.300s", err, bytes.TrimSpace(exit.Stderr))
+		}
+		var d Description
+		if err == nil {
+			err = json.Unmarshal(out, &d)
+		}
+		if err != nil {
+			return fmt.Errorf("the binary does not run here (%w): it must be newer than release c7fcd8f, and accept this machine's settings", err)
+		}
+		if accept == nil {
+			return nil
+		}
+		return accept(d)
+	}
+}
+
+// beginTrial starts the watchdog, and has Run execute the staged binary.
+func (p *Process) beginTrial(sum string, timeout time.Duration) error {
+	previous, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	record, err := json.Marshal(trial{PID: os.Getpid(), Args: os.Args, Previous: previous, Installed: p.installed, DataDir: p.cfg.DataDir, Timeout: timeout})
+	if err == nil {
+		err = errors.Join(installRunning(p.folder, p.installed), datadir.Put(p.folder.record(), record),
+			noteFailure(p.cfg.DataDir, "the process or its machine was stopped during the upgrade"))
+	}
+	if err == nil {
+		watchdog := exec.Cmd{Path: runningBinary, Args: []string{os.Args[0], "upgrade", "watchdog", string(p.folder)},
+			Stdout: os.Stdout, Stderr: os.Stderr, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
+		err = watchdog.Start() // the new process reaps it
+	}
+	if err != nil {
+		return errors.Join(err, p.discard())
+	}
+	p.cfg.Log.Info("the process restarts with a new binary", "sha256", sum)
+	p.setState(sum, true)
+	close(p.restart)
+	return nil
+}
