@@ -119,12 +119,18 @@ func Run(ctx context.Context, cfg Config) (err error) {
 // run starts the parts in the order in which they need each other, and joins them all.
 func (a *agent) run(ctx context.Context) error {
 	down := newShutdown(a)
+	stopping := ctx.Done()
+	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, cancel := lasting(ctx, down)
 	var wg sync.WaitGroup
 	// What goroutines use is closed only after all of them have ended.
 	defer a.close()
 	defer wg.Wait()
 	defer cancel()
+	wg.Go(func() {
+		defer stop()
+		prepareRestart(ctx, a, stopping)
+	})
 
 	pool, err := startGossip(a.Config, a.grant)
 	if err != nil {
@@ -223,7 +229,7 @@ func (a *agent) serve(ctx context.Context, wg *sync.WaitGroup, registrar *node.R
 		return fmt.Errorf("logs: %w; stop the process that has the port", err)
 	}
 	wg.Go(func() { a.health.run(ctx) })
-	web := newWeb(ctx, kubeletHandler(a), a.Log)
+	web := newWeb(ctx, withUpgrades(a.Upgrades, a.grant.GossipKey, kubeletHandler(a)), a.Log)
 	web.TLSConfig = tls
 	failed := make(chan error, 8)
 	run := func(what string, f func() error) {

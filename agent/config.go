@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/agent/shutdown"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/upgrade"
 )
 
 // Config describes an agent. Its keys are those of the configuration file and the flags of holt agent.
@@ -76,6 +77,8 @@ type Config struct {
 	Log *slog.Logger
 	// Ready is called once, when the Node is registered and pods can run; nil does nothing.
 	Ready func()
+	// Upgrades lets holt upgrade replace the binary of the process. It may be nil.
+	Upgrades *upgrade.Process
 }
 
 // Defaults of Config.

@@ -36,9 +36,11 @@ func (a *agent) openNetwork(ctx context.Context) (err error) {
 // feedNetwork starts the loops that pass Services, nodes and host ports to the proxy, DNS and the routes.
 func (a *agent) feedNetwork(ctx context.Context, wg *sync.WaitGroup) {
 	runPolicies(ctx, wg, a)
-	feedDNS(ctx, wg, a)
+	dnsFed, proxyFed := make(chan struct{}), make(chan struct{})
+	feedDNS(ctx, wg, a, sync.OnceFunc(func() { close(dnsFed) }))
 	feedServiceRanges(ctx, wg, a)
-	feedProxy(ctx, wg, a)
+	feedProxy(ctx, wg, a, sync.OnceFunc(func() { close(proxyFed) }))
+	wg.Go(func() { releaseConnections(ctx, a, proxyFed, dnsFed) })
 	wg.Go(func() {
 		onChange(ctx, a.nodes, 0, func() {
 			a.proxy.UpdateNodes()

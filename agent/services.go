@@ -23,7 +23,8 @@ func startProxy(a *agent) (*proxy.Proxy, error) {
 }
 
 // feedProxy starts the loops that pass Services and host ports to the proxy, and the servers' addresses to the client.
-func feedProxy(ctx context.Context, wg *sync.WaitGroup, a *agent) {
+// It calls fed after each batch of Services.
+func feedProxy(ctx context.Context, wg *sync.WaitGroup, a *agent, fed func()) {
 	wg.Go(func() {
 		select {
 		case <-a.cluster.nodes.Synced(): // no Service may capture or dial their addresses
@@ -34,6 +35,7 @@ func feedProxy(ctx context.Context, wg *sync.WaitGroup, a *agent) {
 		a.cluster.feed.Follow(ctx, func(changed []servicefeed.Entry) {
 			a.client.SetServers(a.cluster.servers(slices.Concat(a.grant.Servers, a.Join)))
 			a.proxy.Update(changed)
+			fed()
 		})
 	})
 	a.hostPorts.raise() // static pods may be running already

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"net/netip"
 	"time"
 
@@ -34,8 +35,11 @@ ends or is killed, and it finds them again.`,
 			if c.Name, c.Token, err = n.resolve(); err != nil {
 				return err
 			}
-			c.Join, c.GossipPort, c.Log, c.Ready, c.Version = n.join, n.gossipPort, n.logger(cmd), notifyReady, version
-			return agent.Run(cmd.Context(), c)
+			c.Join, c.GossipPort, c.Log, c.Ready, c.Version = n.join, n.gossipPort, n.logger(cmd), n.markReady, version
+			if c.Upgrades, err = n.upgrades(c.DataDir, n.ready.Load); err != nil {
+				return err
+			}
+			return c.Upgrades.Run(cmd.Context(), func(ctx context.Context) error { return agent.Run(ctx, c) })
 		},
 	}
 	n.add(cmd, "node-ip", "address at which other nodes reach this one, or one of each IP family with a comma")

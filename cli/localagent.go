@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -44,6 +45,9 @@ type localAgent struct {
 	args        []string
 	dataDir     string
 	podGrace    time.Duration
+	// remoteUpgrade is the flag in the agent's configuration file.
+	remoteUpgrade bool
+	ready         atomic.Bool // the current child has reported
 	// token is reused until it is half expired, so that an agent that fails at each start does not leave a Secret each time.
 	token     string
 	tokenMade time.Time
@@ -69,6 +73,7 @@ func newLocalAgent(c server.Config, configFile, logLevel string) (*localAgent, e
 		}
 	}
 	a.dataDir = cmd.Flag("data-dir").Value.String()
+	a.remoteUpgrade = cmd.Flag("remote-upgrade").Value.String() == "true"
 	var err error
 	a.podGrace, err = cmd.Flags().GetDuration("shutdown-grace-period")
 	return a, err
@@ -93,7 +98,12 @@ func (a *localAgent) runWithServer(ctx context.Context) error {
 	})
 	agentReady, markReady := context.WithCancel(ctx)
 	defer markReady()
-	wg.Go(func() { notify.Run(markReady) })
+	wg.Go(func() {
+		notify.Run(func() {
+			a.ready.Store(true)
+			markReady()
+		})
+	})
 	wg.Go(func() {
 		if a.awaitServer(ctx) != nil {
 			return
@@ -141,12 +151,14 @@ func (a *localAgent) runOnce(ctx context.Context, notify *fdstore.Relay) error {
 	}
 	cmd := exec.CommandContext(ctx, self, a.args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(a.token), os.Stdout, os.Stderr
+	cmd.Env = append(os.Environ(), a.server.Upgrades.ChildEnv())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = a.podGrace + agentStopWait
 	if err := notify.Start(cmd); err != nil {
 		return err
 	}
+	defer a.ready.Store(false)
 	return cmd.Wait()
 }
 

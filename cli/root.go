@@ -33,5 +33,6 @@ func newRoot() *cobra.Command {
 	root.AddCommand(newCheck(), newReset())
 	root.AddCommand(newUp(), newDown(), newHosts(), newHost(), newServer(), newAgent(), newToken(), newKubeconfig(), newMember(), newKeys(),
 		newSnapshot(), newImage(), newGateway(), newStatus(), newWhy(), newVersion())
+	root.AddCommand(newUpgrade())
 	return root
 }

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -39,7 +41,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 			if c.Name, c.Token, err = n.resolve(); err != nil {
 				return err
 			}
-			c.Join, c.GossipPort, c.Log, c.Ready = n.join, n.gossipPort, n.logger(cmd), notifyReady
+			c.Join, c.GossipPort, c.Log, c.Ready = n.join, n.gossipPort, n.logger(cmd), n.markReady
 			c.Version, c.NoSites = version, !sites
 			if err := balancers.apply(&c); err != nil {
 				return err
@@ -48,13 +50,20 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 				if agentConfig != "" {
 					return errors.New("--agent-config needs --agent")
 				}
-				return server.Run(cmd.Context(), c)
+				if c.Upgrades, err = n.upgrades(c.DataDir, n.ready.Load); err != nil {
+					return err
+				}
+				return c.Upgrades.Run(cmd.Context(), func(ctx context.Context) error { return server.Run(ctx, c) })
 			}
 			agent, err := newLocalAgent(c, agentConfig, n.logLevel)
 			if err != nil {
 				return err
 			}
-			return agent.runWithServer(cmd.Context())
+			n.remoteUpgrade = n.remoteUpgrade && agent.remoteUpgrade
+			if agent.server.Upgrades, err = n.upgrades(c.DataDir, func() bool { return n.ready.Load() && agent.ready.Load() }); err != nil {
+				return err
+			}
+			return agent.server.Upgrades.Run(cmd.Context(), agent.runWithServer)
 		},
 	}
 	cmd.AddCommand(newServerRecover())
@@ -105,6 +114,8 @@ type nodeFlags struct {
 	name, address, token, tokenFile, config, logLevel string
 	join                                              []string
 	gossipPort                                        uint16
+	remoteUpgrade                                     bool
+	ready                                             atomic.Bool
 }
 
 func (n *nodeFlags) add(cmd *cobra.Command, addressFlag, addressHelp string) {
@@ -116,6 +127,7 @@ func (n *nodeFlags) add(cmd *cobra.Command, addressFlag, addressHelp string) {
 	f.StringVar(&n.tokenFile, "token-file", "", "file that holds the join token")
 	f.Uint16Var(&n.gossipPort, "gossip-port", gossip.DefaultPort, "port of the gossip, TCP and UDP; the same on all machines. An agent beside a server listens on the next one")
 	f.StringVar(&n.config, "config", "", "YAML file whose keys are the names of these flags; flags given count more")
+	f.BoolVar(&n.remoteUpgrade, "remote-upgrade", true, "let holt upgrade replace the binary on this machine")
 	f.StringVar(&n.logLevel, "log-level", "info", "debug, info, warn or error")
 }
 

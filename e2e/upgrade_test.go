@@ -36,6 +36,7 @@ func TestUpgrade(t *testing.T) {
 	ids := u.memberIDs(0)
 	stopWriting := u.startWriting()
 
+	u.command(1, "run install.sh", "--to", programs.Holt, "--dry-run")
 	u.install(programs.Holt)
 	u.restart("server-3")
 	u.memberIDs(1)
@@ -48,6 +49,7 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("the servers did not keep their data folders: they were %s and are %s", ids, after)
 	}
 	u.checkWorkloads()
+	u.command(1, "cannot take a binary over its connections", "--to", programs.Holt)
 	for _, agent := range c.Agents() {
 		u.restart(agent.Name)
 		u.checkWorkloads()

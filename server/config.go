@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/keyring"
@@ -79,6 +80,8 @@ type Config struct {
 	Log *slog.Logger
 	// Ready is called once, when the server serves and knows a leader; nil does nothing.
 	Ready func()
+	// Upgrades lets holt upgrade replace the binary of the process. It may be nil.
+	Upgrades *upgrade.Process
 }
 
 // Defaults of Config.

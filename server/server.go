@@ -24,6 +24,7 @@ import (
 	"github.com/holt-project/holt/internal/memory"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/api/discovery"
@@ -270,6 +271,7 @@ func (s *server) handler() (http.Handler, error) {
 	extra[api.PathWhy] = explainPods(state{s.store, s.raft})
 	extra[api.PathWhyIngress] = explainIngresses(state{s.store, s.raft}, s.cfg.NoSites, hostClaims(s))
 	extra[pathMetrics] = s.observability.metrics.Handler(s.cfg.Log)
+	extra[upgrade.Path] = upgradeHandler(s)
 	extra[overview.Path] = overviewHandler(s)
 	maps.Copy(extra, s.backups.handlers())
 	maps.Copy(extra, s.tokens.Documents(s.store.View))

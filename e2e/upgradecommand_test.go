@@ -1,0 +1,121 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/client"
+)
+
+// TestUpgradeCommand takes three machines with server and agent, and a plain node, to a broken binary and to a good one.
+func TestUpgradeCommand(t *testing.T) {
+	old, err := os.ReadFile(programs.Holt)
+	must(t, err)
+	good := slices.Concat(old, []byte("the next release"))
+	// This server passes an unknown flag to its agent, so its machine never becomes ready.
+	broken := bytes.ReplaceAll(old, []byte("--token-file=/dev/stdin"), []byte("--token-fail=/dev/stdin"))
+	goodFile, brokenFile := filepath.Join(t.TempDir(), "holt"), filepath.Join(t.TempDir(), "holt")
+	must(t, os.WriteFile(goodFile, good, 0o600))
+	must(t, os.WriteFile(brokenFile, broken, 0o600))
+
+	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1, Combined: true})
+	u := &upgrade{t: t, cluster: c}
+	must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
+	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade-command.yaml")
+	pods, err := c.AwaitPods(within(t, bound), upgradeNamespace, "", 8, nil)
+	must(t, err)
+	u.checkRights()
+	stopWriting := u.startWriting()
+
+	// The agent is away for longer than the pods' toleration, and than the fence of the StatefulSet.
+	u.command(1, "because the new binary was not ready within 7s", "--to", brokenFile, "--timeout", "7s")
+	u.awaitBinary(old)
+
+	load := harness.StartLoad(20, u.awaitPorts()...)
+	u.command(0, "done: 4 upgraded", "--to", goodFile, "--parallel", "2")
+	report := load.Stop()
+	t.Log(report)
+	// A busy machine may outlast the drain or the client's timeout, but it refuses no connection.
+	if strings.Contains(report.String(), "refused") || len(report.Pods) != 4 {
+		t.Error("connections did not wait for the next agent")
+	}
+	u.awaitBinary(good)
+	u.awaitPorts()
+	checkWritten(t, c, upgradeNamespace, stopWriting())
+	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
+
+	must(t, c.Local.Kill(within(t, bound), "agent-1"))
+	must(t, c.Local.Start(within(t, bound), "agent-1"))
+	u.command(0, "done: 0 upgraded", "--to", goodFile)
+	if now, err := os.ReadFile(programs.Holt); err != nil || !bytes.Equal(now, old) {
+		t.Errorf("the hosts' shared binary has changed: %v", err)
+	}
+}
+
+// command runs holt upgrade.
+func (u *upgrade) command(exitCode int, says string, args ...string) {
+	u.t.Helper()
+	cmd := exec.CommandContext(within(u.t, 5*bound), programs.Holt, append([]string{"upgrade", "--kubeconfig", u.cluster.Local.Kubeconfig()}, args...)...)
+	out, err := cmd.CombinedOutput()
+	u.t.Logf("holt upgrade %s:\n%s", args, out)
+	if cmd.ProcessState.ExitCode() != exitCode || !bytes.Contains(out, []byte(says)) {
+		u.t.Fatalf("got %v, want the exit code %d and %q", err, exitCode, says)
+	}
+}
+
+func (u *upgrade) checkRights() {
+	kubectl(u.t, u.cluster, "create", "clusterrolebinding", "ada", "--clusterrole=cluster-admin", "--user=ada")
+	for _, path := range []string{"/holt/v1/upgrade/nodes/agent-1", "/api/v1/nodes/agent-1/proxy/holt/v1/upgrade"} {
+		u.await("a role does not open "+path, func(ctx context.Context) error {
+			if out, err := u.cluster.Kubectl(ctx, "--as=ada", "get", "--raw", path); err == nil || !strings.Contains(out+err.Error(), "administrator") {
+				return fmt.Errorf("got %s, %v", out, err)
+			}
+			return nil
+		})
+	}
+}
+
+// awaitBinary waits until all servers and agents run the binary.
+func (u *upgrade) awaitBinary(binary []byte) {
+	u.t.Helper()
+	sum := fmt.Sprintf("%x", sha256.Sum256(binary))
+	members := []string{"nodes/agent-1"}
+	for _, h := range u.cluster.Servers() {
+		members = append(members, "servers/"+h.Name, "nodes/"+h.Name)
+	}
+	for _, member := range members {
+		u.await(member+" runs "+sum, func(ctx context.Context) error {
+			var s struct{ Running string }
+			err := u.cluster.API.Do(ctx, client.Request{Method: http.MethodGet, Path: "/holt/v1/upgrade/" + member}, &s)
+			if err == nil && s.Running != sum {
+				err = fmt.Errorf("it runs %s", s.Running)
+			}
+			return err
+		})
+	}
+}
+
+// awaitPorts returns the URLs of the node port and of the site on every node, once they answer.
+func (u *upgrade) awaitPorts() (urls []string) {
+	u.t.Helper()
+	port, err := u.cluster.NodePort(within(u.t, bound), upgradeNamespace, "web")
+	must(u.t, err)
+	for _, h := range slices.Concat(u.cluster.Servers(), u.cluster.Agents()) {
+		urls = append(urls, nodeURL(h, port), nodeURL(h, 80))
+	}
+	for _, url := range urls {
+		_, err := harness.AwaitAnswers(within(u.t, bound), url, 1)
+		must(u.t, err)
+	}
+	return urls
+}
