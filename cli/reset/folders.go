@@ -19,9 +19,9 @@ var (
 	runContent   = []string{"pods", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
 	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "logs/*_*_*", "bin/holt-shim*",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
-		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "lock"}
+		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure", "lock"}
 	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", "keyring.json", "gossip.key",
-		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "lock"}
+		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
 )
 
 const volumePattern = "volumes/pvc-*"
