@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,15 +29,15 @@ const volumePattern = "volumes/pvc-*"
 
 func planFolders(p *plan, m machine.Machine, claims map[string]string) error {
 	var err error
-	if m.Agent.Present || m.Main {
-		err = planFolder(p, "Delete the agent's run folder", m.Agent.Settings["run-dir"], runContent, nil)
+	if run := m.Agent.Settings["run-dir"]; isFile(filepath.Join(run, "boot")) || isFile(filepath.Join(run, kernel.ForwardingFile)) {
+		err = planFolder(p, "Delete the agent's run folder", run, runContent, nil)
 	}
 	for _, r := range []machine.Role{m.Agent, m.Server} {
 		content := agentContent
 		if r.Name == machine.Server {
 			content = serverContent
 		}
-		if !machine.Exists(r.Path("lock")) { // Holt makes this file first, so the folder's content is not Holt's
+		if !isFile(r.Path("lock")) { // Holt makes this file first, so the folder's content is not Holt's
 			content = nil
 		}
 		err = errors.Join(err, planFolder(p, "Delete the "+r.Name+"'s data", r.Path(""), content, claims))
@@ -47,6 +48,11 @@ func planFolders(p *plan, m machine.Machine, claims map[string]string) error {
 		}
 	}
 	return err
+}
+
+func isFile(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().IsRegular()
 }
 
 func planFolder(p *plan, title, dir string, content []string, claims map[string]string) error {

@@ -1,0 +1,109 @@
+package reset
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/kernel"
+	"github.com/holt-project/holt/internal/nstest"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func shell(t *testing.T, dir, script string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return string(out)
+}
+
+func TestForeignDataStays(t *testing.T) {
+	const dirEnv = "HOLT_TEST_RESET_DIR"
+	dir := os.Getenv(dirEnv)
+	if dir == "" {
+		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^"+t.Name()+"$")
+		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), dirEnv+"="+t.TempDir()), t.Output(), t.Output()
+		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+		must(t, cmd.Run())
+		return
+	}
+	const state = `find . | sort; grep -F "$PWD" /proc/self/mounts`
+	before := shell(t, dir, `mkdir -p host data/bin data/images data/volumes/pvc-1/disk data/volumes/pvc-2 other/raft other/boot other/lock
+		mount -t tmpfs none host; mount --make-shared host; mkdir host/inner; mount -t tmpfs none host/inner
+		touch host/a_b_c host/inner/file data/notes data/bin/tool data/images/cat.png other/raft/file
+		mount --bind host data/volumes/pvc-1/disk; mount --bind host data/volumes/pvc-2
+		ln -s ../host data/logs; ln -s data link
+		`+state)
+	shell(t, dir, `mkdir -p "data/pods/1/host path" data/volumes/pvc-3 data/images/layers
+		touch data/lock data/node.json.new data/bin/holt-shim-1 data/volumes/pvc-1/file data/pods/1/file
+		mount --rbind host "data/pods/1/host path"; mount --bind host/a_b_c data/pods/1/file
+		ln -s ../../../host data/volumes/pvc-3/link; ln -s ../../host data/volumes/pvc-4`)
+	m := machine.Machine{
+		Agent:  machine.Role{Name: machine.Agent, Settings: map[string]string{"data-dir": dir + "/link", "run-dir": dir + "/other"}},
+		Server: machine.Role{Name: machine.Server, Settings: map[string]string{"data-dir": dir + "/other"}},
+	}
+	for range 2 {
+		var p plan
+		must(t, planFolders(&p, m, nil))
+		must(t, p.carryOut(t.Context(), Options{In: strings.NewReader("yes\r\n"), Out: io.Discard}, ""))
+		if diff := cmp.Diff(before, shell(t, dir, state)); diff != "" {
+			t.Fatalf("(-before +after):\n%s", diff)
+		}
+	}
+}
+
+func TestForeignNetworkStays(t *testing.T) {
+	ns, run := nstest.New(t), t.TempDir()
+	const state = "ip -br address; ip rule; ip route show table all; nft list ruleset; cat /proc/sys/net/ipv4/ip_forward"
+	before := ns.Shell(t, `set -e; echo 0 >/proc/sys/net/ipv4/ip_forward
+		ip link add holt1a101 type veth peer name holtbr1; ip address add 192.0.2.10/32 dev lo
+		ip rule add priority 50 from 192.0.2.1 lookup 100; ip route add 192.0.2.0/24 dev lo table 100
+		nft 'add table ip holt_default; add table ip f; add chain ip f c { type filter hook forward priority 0; };
+			add rule ip f c accept comment "holt holtbr1: from holtbr1"'
+		`+state)
+	must(t, ns.Do(func() error { return kernel.SaveForwarding(run) }))
+	ns.Shell(t, `set -e; echo 1 >/proc/sys/net/ipv4/ip_forward
+		ip link add holt0123456789a up type veth peer name vx-holt; ip route add 10.42.0.1 dev holt0123456789a proto 72
+		ip rule add fwmark 1 lookup 100 protocol 72; ip route add local default dev lo table 100 proto 72
+		nft 'add table ip holt; add table inet holt-policy; add table inet holt-sctp; add table inet holt-restart;
+			add rule ip f c accept comment "holt pods: from holt*"'`)
+	must(t, ns.Do(func() error { return kernel.SaveForwarding(run) })) // a restart keeps the first record
+	m := machine.Machine{
+		Agent:  machine.Role{Present: true, Settings: map[string]string{"run-dir": run}},
+		Server: machine.Role{Settings: map[string]string{"virtual-ip": "192.0.2.10"}},
+	}
+	var p plan
+	must(t, ns.Do(func() error { return planNetwork(&p, m) }))
+	must(t, ns.Do(func() error { return p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, "") }))
+	if diff := cmp.Diff(before, ns.Shell(t, state)); diff != "" {
+		t.Errorf("(-before +after):\n%s", diff)
+	}
+}
+
+func TestOnlyRecordedFilesGo(t *testing.T) {
+	dir := t.TempDir()
+	shell(t, dir, `mkdir etc bin; touch bin/holt bin/kubectl etc/token
+		for path in etc/ etc/installed bin/ bin/holt bin/kubectl etc/token etc/gone; do echo "$PWD/$path"; done >etc/installed`)
+	paths, err := readRecord(dir + "/etc/installed")
+	must(t, err)
+	must(t, removePaths(paths))
+	if got := shell(t, dir, "find ."); got != ".\n./bin\n./bin/kubectl\n" {
+		t.Errorf("left:\n%s", got)
+	}
+}
