@@ -30,7 +30,7 @@ func newRoot() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.AddCommand(newCheck(), newReset())
+	root.AddCommand(newCheck(), newReset(), newDebug())
 	root.AddCommand(newUp(), newDown(), newHosts(), newHost(), newServer(), newAgent(), newToken(), newKubeconfig(), newMember(), newKeys(),
 		newSnapshot(), newImage(), newGateway(), newStatus(), newWhy(), newVersion())
 	root.AddCommand(newUpgrade())

@@ -1,0 +1,127 @@
+package debug
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/cli/machine"
+)
+
+// The limits of one file and of the bundle. Sizes are before compression.
+const (
+	maxFile, maxBundle         = 4 << 20, 64 << 20
+	fileTimeout, bundleTimeout = 20 * time.Second, 3 * time.Minute
+)
+
+// Options are the inputs of Save.
+type Options struct {
+	Machine    machine.Machine
+	Version    string
+	Kubeconfig string
+	// Logs are files with the output of a server or an agent.
+	Logs []string
+}
+
+type bundle struct {
+	filter  *filter
+	archive *tar.Writer
+	size    int
+	missing []string
+	err     error // the first failure to write
+}
+
+// Save writes a new tar.gz file, and returns what is missing in it. After an error there is no new file.
+func Save(ctx context.Context, path string, o Options) (missing []string, err error) {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("%w: name a new file in a writable folder", err)
+	}
+	missing, err = write(ctx, file, o)
+	if err = errors.Join(err, ctx.Err(), file.Close()); err != nil {
+		return nil, errors.Join(err, os.Remove(path))
+	}
+	return missing, nil
+}
+
+func write(ctx context.Context, w io.Writer, o Options) ([]string, error) {
+	program, err := os.Open("/proc/self/exe")
+	if err != nil {
+		return nil, err
+	}
+	defer program.Close()
+	compressed := gzip.NewWriter(w)
+	b := &bundle{archive: tar.NewWriter(compressed)}
+	if b.filter, err = newFilter(program); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, bundleTimeout)
+	defer cancel()
+	addMachine(ctx, b, o)
+	addLogs(ctx, b, o)
+	addCluster(ctx, b, o)
+	b.put("missing.txt", []byte(strings.Join(append(b.missing, ""), "\n")))
+	return b.missing, errors.Join(b.err, b.archive.Close(), compressed.Close())
+}
+
+// add writes what collect has written, also after its failure. It reports whether the file is complete.
+func (b *bundle) add(ctx context.Context, name string, collect func(context.Context, io.Writer) error) bool {
+	ctx, cancel := context.WithTimeout(ctx, fileTimeout)
+	defer cancel()
+	content := &limitedBuffer{limit: min(maxFile, maxBundle-b.size)}
+	err := collect(ctx, content)
+	if content.full {
+		err = errFull
+	}
+	if err != nil {
+		b.miss(name, err)
+	}
+	if len(content.data) > 0 {
+		b.put(name, content.data)
+	}
+	return err == nil
+}
+
+func (b *bundle) miss(name string, err error) {
+	b.missing = append(b.missing, name+": "+b.filter.text(err.Error()))
+}
+
+func (b *bundle) put(name string, data []byte) {
+	b.size += len(data)
+	if b.err == nil {
+		b.err = b.archive.WriteHeader(&tar.Header{Name: "holt-debug/" + name, Mode: 0o644, Size: int64(len(data)), ModTime: time.Now().Truncate(time.Second)})
+	}
+	if b.err == nil {
+		_, b.err = b.archive.Write(data)
+	}
+}
+
+var errFull = errors.New("the rest is beyond the size limit")
+
+type limitedBuffer struct {
+	data  []byte
+	limit int
+	full  bool
+}
+
+func (l *limitedBuffer) Write(p []byte) (int, error) {
+	if l.full = l.full || len(l.data)+len(p) > l.limit; l.full {
+		return 0, errFull
+	}
+	l.data = append(l.data, p...)
+	return len(p), nil
+}
+
+func writeJSON(w io.Writer, value any) error {
+	enc := json.NewEncoder(w)
+	enc.SetIndent("", "  ")
+	enc.SetEscapeHTML(false)
+	return enc.Encode(value)
+}

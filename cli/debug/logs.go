@@ -1,0 +1,120 @@
+package debug
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holt-project/holt/cli/machine"
+)
+
+// maxLog is how much of a log's end is read.
+const maxLog = 2 << 20
+
+// allowedKeys are the log keys whose values are names, addresses or numbers. All other values are free text.
+var allowedKeys = []string{"time", "level", "pod", "container", "namespace", "node", "server", "leader", "role", "service", "controller",
+	"name", "resource", "kind", "uid", "image", "address", "port", "subnet", "pods", "term", "revision", "took", "bytes", "pid", "signal"}
+
+func addLogs(ctx context.Context, b *bundle, o Options) {
+	found := false
+	add := func(name string, read func(context.Context) (string, error)) {
+		found = true
+		b.add(ctx, "logs/"+name+".log", func(ctx context.Context, w io.Writer) error {
+			log, err := read(ctx)
+			for line := range strings.Lines(log) {
+				fmt.Fprintln(w, logLine(b.filter, strings.TrimSpace(line)))
+			}
+			return err
+		})
+	}
+	for i, file := range o.Logs {
+		add(fmt.Sprint("file-", i+1), func(context.Context) (string, error) { return tail(file) })
+	}
+	var last os.FileInfo // a server shares its output with its agent
+	for _, r := range o.Machine.Roles() {
+		file := fmt.Sprintf("/proc/%d/fd/2", r.PID)
+		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && !os.SameFile(info, last) {
+			last = info
+			add(r.Name, func(context.Context) (string, error) { return tail(file) })
+		}
+	}
+	if o.Machine.Main && machine.Exists("/run/systemd/journal") {
+		add("journal", journal)
+	}
+	if !found {
+		b.miss("logs", errors.New("there is no journal and no log file: name a file with --log"))
+	}
+}
+
+// tail returns the last whole lines of a file.
+func tail(path string) (string, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return "", err
+	}
+	if !info.Mode().IsRegular() {
+		return "", errors.New("the log is not a regular file")
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.NewSectionReader(f, max(0, info.Size()-maxLog), maxLog))
+	log := string(data)
+	if info.Size() > maxLog {
+		_, log, _ = strings.Cut(log, "\n")
+	}
+	return log, err
+}
+
+// journal reads backwards, so that the limit cuts off the oldest lines.
+func journal(ctx context.Context) (string, error) {
+	out := &limitedBuffer{limit: maxLog}
+	cmd := exec.CommandContext(ctx, "journalctl", "--unit=holt@server", "--unit=holt@agent", "--reverse", "--output=cat", "--no-pager")
+	cmd.Stdout = out
+	err := cmd.Run()
+	if out.full {
+		err = nil
+	}
+	lines := strings.Split(string(out.data), "\n")
+	slices.Reverse(lines)
+	return strings.Join(lines[1:], "\n"), err // without the unfinished line
+}
+
+// logLine filters a line of slog's text format by its keys, and any other line as free text.
+func logLine(f *filter, line string) string {
+	if !strings.HasPrefix(line, "time=") {
+		return f.text(line)
+	}
+	var pairs []string
+	for line != "" {
+		key, rest, ok := strings.Cut(line, "=")
+		value, next, _ := strings.Cut(rest, " ")
+		if strings.HasPrefix(rest, `"`) {
+			quoted, err := strconv.QuotedPrefix(rest)
+			value, _ = strconv.Unquote(quoted)
+			next, ok = strings.TrimPrefix(rest[len(quoted):], " "), err == nil
+		}
+		if !ok || strings.ContainsAny(key, `" `) { // the rest may be the inside of a value
+			pairs = append(pairs, omitted)
+			break
+		}
+		if slices.Contains(allowedKeys, key) {
+			value = f.value(value)
+		} else {
+			key, value = f.word(key), f.text(value)
+		}
+		if strings.Contains(value, " ") {
+			value = strconv.Quote(value)
+		}
+		pairs, line = append(pairs, key+"="+value), next
+	}
+	return strings.Join(pairs, " ")
+}
