@@ -37,7 +37,8 @@ func measureReadiness(ctx context.Context, c *harness.Cluster, table *figures.Ta
 		}
 		for _, agent := range c.Agents() {
 			if err := awaitPort(ctx, fmt.Sprint(agent.Address, ":", service.Spec.Ports[0].NodePort), status == corev1.ConditionTrue); err != nil {
-				return err
+				state, _ := c.Kubectl(ctx, "get", "pods,endpointslices", "-o", "wide")
+				return fmt.Errorf("change %d, to %s: %w\n%s", i, status, err, state)
 			}
 		}
 		times = append(times, time.Since(start))
@@ -50,6 +51,8 @@ func measureReadiness(ctx context.Context, c *harness.Cluster, table *figures.Ta
 }
 
 func awaitPort(ctx context.Context, addr string, open bool) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
 		conn, err := net.DialTimeout("tcp4", addr, timeout)
 		if err == nil {
