@@ -16,7 +16,8 @@ import (
 )
 
 // sentPerSecond is the rate of each of two loads, over new and over kept-alive connections. A busy machine sends less.
-const sentPerSecond = 500
+// Below leastRate, requests have been stalled.
+const sentPerSecond, leastRate = 500, 100
 
 // TestRollingUpdateLosesNoRequest updates and rolls back a Deployment while the machine sends through the node port of
 // every node, and a pod through the Service's name.
@@ -37,6 +38,9 @@ func TestRollingUpdateLosesNoRequest(t *testing.T) {
 		awaitRollout(t, c, namespace)
 	})
 	for _, report := range reports {
+		if report.Rate < leastRate {
+			t.Errorf("only %.0f requests were sent in a second, want %d", report.Rate, leastRate)
+		}
 		if report.Versions["1"] == 0 || report.Versions["2"] == 0 {
 			t.Errorf("not both versions have answered: %v", report.Versions)
 		}
