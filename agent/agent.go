@@ -158,7 +158,7 @@ func (a *agent) run(ctx context.Context) error {
 	if err = a.register(ctx, registrar); err != nil {
 		return err
 	}
-	a.cluster = newCluster(a.client, a.Name, a.data("volumes"), a.changed, a.Log)
+	a.cluster = newCluster(a.client, a.Name, a.data("volumes"), dualstack.ValidPrefixes(a.AllowedExternalIPs...), a.changed, a.Log)
 	if err := openPolicies(ctx, a); err != nil {
 		return err
 	}

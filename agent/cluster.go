@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -56,7 +57,7 @@ type cluster struct {
 }
 
 // newCluster makes the caches. folders is where volumes are that are folders of this node. changed is called with the name of what changed; it must not block.
-func newCluster(c *client.Client, node, folders string, changed func(what string), log *slog.Logger) *cluster {
+func newCluster(c *client.Client, node, folders string, externalIPs []netip.Prefix, changed func(what string), log *slog.Logger) *cluster {
 	tell := func(what string) func() { return func() { changed(what) } }
 	update := func(ctx context.Context, pv *corev1.PersistentVolume) error { return c.Update(ctx, volumesGVR, pv, "") }
 	view := &cluster{
@@ -69,7 +70,7 @@ func newCluster(c *client.Client, node, folders string, changed func(what string
 		slices:   client.NewCache[discoveryv1.EndpointSlice](c, slicesGVR, "", func() {}, log),
 	}
 	view.feed = servicefeed.New(view.services.Synced(), view.slices.Synced())
-	view.services.Observe(view.feed.SetService)
+	view.services.Observe(func(old, now *corev1.Service) { view.feed.SetService(old, withAllowedIPs(now, externalIPs)) })
 	view.slices.Observe(view.feed.SetSlice)
 	return view
 }

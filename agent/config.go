@@ -35,6 +35,8 @@ type Config struct {
 	SecondaryNodeIP netip.Addr
 	// Overlay says when other nodes' pods are reached over VXLAN. Empty means auto.
 	Overlay network.Overlay
+	// AllowedExternalIPs are the ranges in which Services' externalIPs are served.
+	AllowedExternalIPs []string
 	// WireGuard encrypts pod traffic to the nodes that have it too.
 	WireGuard bool
 	// WireGuardEndpoint is the IP address, with an optional port, at which they reach this node. Empty means NodeIP.
@@ -116,7 +118,7 @@ func (c *Config) validate() error {
 	_, err := c.Eviction.Thresholds()
 	_, wrong := node.ParseReserved(c.SystemReserved)
 	c.Overlay = cmp.Or(c.Overlay, network.OverlayAuto)
-	errs = errors.Join(errs, err, wrong, c.Shutdown.Check(), c.Overlay.Validate(), validateWireGuard(c))
+	errs = errors.Join(errs, err, wrong, c.Shutdown.Check(), c.Overlay.Validate(), validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
 	if len(c.Join) == 0 {
 		errs = errors.Join(errs, errors.New("--join must name at least one server: https://HOST:6443"))
 	}

@@ -29,7 +29,7 @@ func TestServicesAreUsedOnlyWhenComplete(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	view := newCluster(c, "node", t.TempDir(), func(string) {}, slog.New(slog.DiscardHandler))
+	view := newCluster(c, "node", t.TempDir(), nil, func(string) {}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -54,6 +54,7 @@ ends or is killed, and it finds them again.`,
 	f.DurationVar(&c.ImageMinAge, "minimum-image-ttl-duration", agent.DefaultImageMinAge, "unused images stay at least this long")
 	f.StringVar((*string)(&c.Overlay), "overlay", string(network.OverlayAuto),
 		"when to reach other nodes' pods over VXLAN: auto (across routers, and where the network drops pod addresses), always or never")
+	f.StringSliceVar(&c.AllowedExternalIPs, "allowed-external-ips", nil, "ranges in which this node serves the externalIPs of Services")
 	f.BoolVar(&c.WireGuard, "wireguard", false, "encrypt pod traffic to the nodes that have this flag too")
 	f.StringVar(&c.WireGuardEndpoint, "wireguard-endpoint", "", "IP or IP:PORT at which other nodes reach this node's WireGuard through a NAT")
 	f.StringVar(&c.CgroupRoot, "cgroup-root", agent.DefaultCgroupRoot, "cgroup below which pods are")

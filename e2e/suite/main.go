@@ -66,6 +66,7 @@ func parse(args []string) (options, error) {
 			"[-ip-family FAMILY] [-like-cloud] [-- FLAGS]")
 	}
 	o.size.LoadBalancers = true
+	o.size.AgentFlags = map[string]string{"allowed-external-ips": "203.0.113.0/24,2001:db8::/32"} // which the tests use
 	if o.cloud {
 		o.size.Agents, o.size.IPFamily = max(o.size.Agents, cloudAgents), localcluster.IPv4
 	}

@@ -50,6 +50,8 @@ type Options struct {
 	IPFamily IPFamily
 	// VirtualIP gives the API an address that outlives any server. The kubeconfig names it.
 	VirtualIP bool
+	// AgentFlags are further flags of the hosts that are only agents, by their names without dashes.
+	AgentFlags map[string]string
 	// LoadBalancers gives the Services of that type a range in the hosts' network.
 	LoadBalancers bool
 	// ServerAgents runs an agent on each server's host too.

@@ -119,6 +119,9 @@ func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 		for _, flag := range slices.Sorted(maps.Keys(settings)) {
 			args = append(args, "--"+flag, settings[flag])
 		}
+		for _, flag := range slices.Sorted(maps.Keys(o.AgentFlags)) {
+			args = append(args, "--"+flag+"="+o.AgentFlags[flag])
+		}
 		return args
 	}
 	args := []string{"server", "--name", h.Name, "--data-dir", host.data, "--bind", h.Address.String()}

@@ -27,7 +27,8 @@ func Service(l *List, service *corev1.Service) {
 	case external:
 		l.add(`spec.externalIPs is ignored when spec.type is "ExternalName"`)
 	default:
-		l.add("spec.externalIPs is deprecated and may no longer be implemented in some clusters")
+		l.add("spec.externalIPs is deprecated and may no longer be implemented in some clusters; " +
+			"Holt serves the addresses that an agent's --allowed-external-ips covers")
 	}
 	for i, ip := range s.ExternalIPs {
 		l.ip(path.Child("externalIPs").Index(i), ip)
