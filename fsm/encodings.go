@@ -98,7 +98,7 @@ func (c *encodingCache) drop(e *encoding) {
 // forget drops the encoding of an object that the store no longer shows to anybody who comes now.
 func (c *encodingCache) forget(o *Object) {
 	e := o.encoded.kept.Load()
-	if e == nil {
+	if e == nil || o.encoded.cache != c { // a fork shares objects whose encodings are in its origin's cache
 		return
 	}
 	c.mu.Lock()

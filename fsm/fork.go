@@ -1,0 +1,14 @@
+package fsm
+
+// Fork returns a private store that begins with the present objects. It copies no object, and neither store sees the
+// other's later changes. The fork refuses with ErrFull to grow by more than about growth bytes.
+func (s *Store) Fork(eventCap int, growth int64) *Store {
+	now := *s.state.Load()
+	now.outcomes, now.staged = outcomes{}, nil // both stores would append to the same slices
+	schema := *s.schema
+	schema.maxState = min(schema.maxState, (now.size+growth)/(reserved-1)*reserved)
+	fork := New(&schema, eventCap, EventBytes(growth), EncodingBytes(0))
+	fork.floor = now.revision
+	fork.state.Store(&now)
+	return fork
+}
