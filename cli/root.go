@@ -32,7 +32,7 @@ func newRoot() *cobra.Command {
 	}
 	root.AddCommand(newCheck(), newReset(), newDebug())
 	root.AddCommand(newUp(), newDown(), newHosts(), newHost(), newServer(), newAgent(), newToken(), newKubeconfig(), newMember(), newKeys(),
-		newSnapshot(), newImage(), newGateway(), newStatus(), newWhy(), newVersion())
+		newSnapshot(), newImage(), newGateway(), newStatus(), newWhy(), newPlan(), newVersion())
 	root.AddCommand(newUpgrade())
 	return root
 }

@@ -28,7 +28,7 @@ func certificateSources(s *server) []acmestate.Source {
 
 // runACME obtains and renews the certificates of sites for one term.
 func runACME(ctx context.Context, s *server) {
-	w := writer.New(s.kinds, s.store.View, replicated{s.raft}, s.fields, admitPlanned(s.admission, s.store)).WithDynamic(s.admission.Dynamic)
+	w := writer.New(s.kinds, s.store.View, replicated{s.raft}, s.fields, writer.AdmitBy(s.admission, s.store.View)).WithDynamic(s.admission.Dynamic)
 	acme.Run(ctx, acme.Config{Store: s.store, Writer: w, Sources: certificateSources(s), Serving: sitefeed.Serving,
 		Confirm: s.agents.awaitSites, UserAgent: "holt/" + s.cfg.Version, Log: s.cfg.Log})
 }

@@ -13,13 +13,18 @@ import (
 	"github.com/holt-project/holt/server/controllers/gateway"
 )
 
+// admissionLog is the Raft log, or the log of a fork.
+type admissionLog interface {
+	resourcequota.Log
+	admission.Linearizer
+}
+
 // newAdmission lists what a write has to pass, in Kubernetes' order.
-func newAdmission(s *server, authz *auth.Authorizer) (admission.Chain, error) {
+func newAdmission(s *server, log admissionLog, authz *auth.Authorizer) (admission.Chain, error) {
 	standards, err := podsecurity.New()
 	if err != nil {
 		return admission.Chain{}, err
 	}
-	log := replicated{s.raft}
 	return admission.Chain{
 		Subresource: []admission.Step{admission.NodeRestriction()},
 		Mutating: []admission.Step{

@@ -64,7 +64,7 @@ func (s *server) lead(ctx context.Context) {
 	agents := nodehealth.NewDetector(agentPool{s.pool})
 	wg.Go(func() { agents.Run(ctx) })
 	run := func(chain admission.Chain, loops ...controllers.Controller) {
-		w := writer.New(s.kinds, s.store.View, replicated{s.raft}, s.fields, admitPlanned(chain, s.store)).WithDynamic(chain.Dynamic)
+		w := writer.New(s.kinds, s.store.View, replicated{s.raft}, s.fields, writer.AdmitBy(chain, s.store.View)).WithDynamic(chain.Dynamic)
 		for _, c := range loops {
 			c.Meter = s.observability.metrics.Loops().Loop(c.Name)
 			wg.Go(func() { controllers.Run(ctx, c, s.store, w, s.cfg.Log) })
@@ -72,6 +72,7 @@ func (s *server) lead(ctx context.Context) {
 	}
 	// A lost node may be the node of a webhook. So the loops that handle lost nodes pass no webhook and no policy.
 	run(s.admission.Builtin(), nodehealth.New(agents, s.cfg.GossipPort, time.Now()), nodelifecycle.New(agents, s.cfg.UnreachableSeconds))
+	run(s.admission, workloadControllers(s.kinds, s.creds.AuthorityPEM)...)
 	run(s.admission, s.controllers()...)
 	run(s.admission, siteControllers(s)...)
 	run(s.admission, serviceControllers(s.cfg)...)
@@ -82,7 +83,27 @@ func (s *server) lead(ctx context.Context) {
 	wg.Go(func() { s.usage.Follow(ctx, s.store.View, autoscalers) })
 }
 
-// controllers lists the control loops that pass all of admission.
+// workloadControllers lists the control loops that lead from a manifest to pods. holt plan runs them too, so they must
+// depend on nothing but the view and the time.
+func workloadControllers(reg *kinds.Registry, authorityPEM []byte) []controllers.Controller {
+	return []controllers.Controller{
+		definitions.NewNaming(reg),
+		serviceaccount.New(),
+		rootca.New(authorityPEM),
+		resourcequota.New(namespaced(reg)),
+		deployment.New(),
+		replicaset.New(),
+		replicaset.NewReplicationControllers(),
+		statefulset.New(),
+		daemonset.New(),
+		job.New(),
+		disruption.New(reg),
+		ephemeral.New(),
+		persistentvolume.New(),
+	}
+}
+
+// controllers lists the other control loops that pass all of admission.
 func (s *server) controllers() []controllers.Controller {
 	return []controllers.Controller{
 		nodeipam.New(s.cfg.clusterCIDRs()...),
@@ -91,13 +112,6 @@ func (s *server) controllers() []controllers.Controller {
 		scheduler.NewWithWebhooks(func() bool {
 			return s.admission.Dynamic.MayCall(s.kinds.ByStore("pods"), admission.Create, "binding")
 		}),
-		deployment.New(),
-		replicaset.New(),
-		replicaset.NewReplicationControllers(),
-		statefulset.New(),
-		daemonset.New(),
-		disruption.New(s.kinds),
-		job.New(),
 		cronjob.New(),
 		ttlafterfinished.New(),
 		horizontalpodautoscaler.New(s.kinds, s.usage, s.aggregation.metrics),
@@ -108,20 +122,14 @@ func (s *server) controllers() []controllers.Controller {
 		endpointslicemirroring.New(),
 		namespace.New(namespaced(s.kinds), s.aggregation.purger),
 		garbage.New(s.kinds),
-		definitions.NewNaming(s.kinds),
 		definitions.NewFinalizer(),
 		eventttl.New(),
 		clusterroleaggregation.New(),
 		policystatus.New(s.kinds),
-		serviceaccount.New(),
-		rootca.New(s.creds.AuthorityPEM),
 		tokensecret.New(s.tokens, s.creds.AuthorityPEM),
 		signing.New(signWithAuthority),
 		signing.NewPodRequestCleaner(),
 		rootca.NewTrustBundle(s.creds.AuthorityPEM),
-		resourcequota.New(namespaced(s.kinds)),
-		persistentvolume.New(),
-		ephemeral.New(),
 		volumeprotection.NewClaims(),
 		volumeprotection.NewVolumes(),
 		volumeprotection.NewAttributes(),
@@ -146,16 +154,4 @@ func signWithAuthority(v fsm.View, template *x509.Certificate, public any) ([]by
 		return nil, err
 	}
 	return cluster.Authority.SignTemplate(template, public)
-}
-
-// admitPlanned runs the chain for the objects that control loops create.
-func admitPlanned(chain admission.Chain, store *fsm.Store) writer.Admit {
-	return func(ctx context.Context, k *kinds.Kind, obj fsm.Value, validate func() error) (*admission.Attributes, error) {
-		a := &admission.Attributes{User: admission.ControllerManager, Operation: admission.Create, Kind: k,
-			Namespace: obj.GetNamespace(), Name: obj.GetName(), Object: obj, View: store.View()}
-		if admission.ExemptForControllers(k) {
-			return a, chain.Builtin().Run(ctx, a, validate)
-		}
-		return a, chain.Run(ctx, a, validate)
-	}
 }

@@ -10,7 +10,7 @@ import (
 
 // runMigrations carries out StorageVersionMigrations until ctx ends.
 func runMigrations(ctx context.Context, s *server) {
-	w := writer.New(s.kinds, s.store.View, replicated{s.raft}, s.fields, admitPlanned(s.admission.Builtin(), s.store))
+	w := writer.New(s.kinds, s.store.View, replicated{s.raft}, s.fields, writer.AdmitBy(s.admission.Builtin(), s.store.View))
 	c := storagemigration.New(s.kinds)
 	c.Meter = s.observability.metrics.Loops().Loop(c.Name)
 	controllers.Run(ctx, c, s.store, storagemigration.Writer{Kinds: s.kinds, Next: w}, s.cfg.Log)

@@ -43,6 +43,7 @@ import (
 	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/metrics"
 	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/plan"
 	"github.com/holt-project/holt/server/serviceclient"
 	"github.com/holt-project/holt/server/sitefeed"
 	"github.com/holt-project/holt/server/storage"
@@ -252,7 +253,7 @@ func (s *server) handler() (http.Handler, error) {
 	}
 	roles := rbac.New(s.store.View)
 	authz := auth.NewAuthorizer(s.store.View, roles)
-	if s.admission, err = newAdmission(s, authz); err != nil {
+	if s.admission, err = newAdmission(s, replicated{s.raft}, authz); err != nil {
 		return nil, err
 	}
 	answering := func(ctx context.Context, role, name string) bool {
@@ -283,7 +284,7 @@ func (s *server) handler() (http.Handler, error) {
 		Kinds: s.kinds, Store: storage.New(s.store, timed{replicated{s.raft}, s.observability.metrics}, 0), Leadership: s.raft,
 		Auth: auth.Requests{Tokens: bearers}, Authz: authz, NeedsCredentials: needsCredentials(s.oidc),
 		Discovery: discovery.New(s.kinds, s.aggregation.catalog), OpenAPI: docs, Aggregator: s.aggregation.servers,
-		Streams:   map[string]func(http.ResponseWriter, *http.Request, auth.User){feed.Path: siteStream(s.sites)},
+		Streams:   map[string]func(http.ResponseWriter, *http.Request, auth.User){feed.Path: siteStream(s.sites), plan.Path: planHandler(s, authz).Serve},
 		Extra:     extra,
 		Answers:   answers,
 		Admission: s.admission,

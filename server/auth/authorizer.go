@@ -33,6 +33,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, ""
 	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
 		return true, "" // the feed is empty for a node that serves no sites
+	case !a.ResourceRequest && a.Path == "/holt/v1/plan" && a.Verb == "post":
+		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), "" // each object of a plan is authorized
 	case !a.ResourceRequest && strings.HasPrefix(a.Path, ownPaths):
 		return false, "only administrators and servers may"
 	case a.User.Name == Anonymous, a.User.In(UnauthenticatedGroup): // no rule opens anything to who has no identity

@@ -127,18 +127,25 @@ func newRequest(a *admission.Attributes, k *kinds.Kind) admissionv1.AdmissionReq
 func options(a *admission.Attributes) runtime.Object {
 	var o runtime.Object
 	var kind string
+	var dryRun *[]string
 	switch a.Operation {
 	case admission.Create:
-		o, kind = &metav1.CreateOptions{}, "CreateOptions"
+		typed := &metav1.CreateOptions{}
+		o, kind, dryRun = typed, "CreateOptions", &typed.DryRun
 	case admission.Update:
-		o, kind = &metav1.UpdateOptions{}, "UpdateOptions"
+		typed := &metav1.UpdateOptions{}
+		o, kind, dryRun = typed, "UpdateOptions", &typed.DryRun
 	case admission.Delete:
-		o, kind = &metav1.DeleteOptions{}, "DeleteOptions"
+		typed := &metav1.DeleteOptions{}
+		o, kind, dryRun = typed, "DeleteOptions", &typed.DryRun
 	default:
 		return nil
 	}
 	if a.Caller != nil {
 		a.Caller.ReadOptions(o)
+	}
+	if a.DryRun { // the requests of holt plan do not carry the option
+		*dryRun = []string{metav1.DryRunAll}
 	}
 	o.GetObjectKind().SetGroupVersionKind(metav1.SchemeGroupVersion.WithKind(kind))
 	return o

@@ -42,6 +42,18 @@ type Writer struct {
 // change it. The attempt that it returns is not nil, also if err refuses it; the writer decides it.
 type Admit func(ctx context.Context, k *kinds.Kind, obj fsm.Value, validate func() error) (*admission.Attributes, error)
 
+// AdmitBy runs the chain for the objects that control loops create.
+func AdmitBy(chain admission.Chain, view func() fsm.View) Admit {
+	return func(ctx context.Context, k *kinds.Kind, obj fsm.Value, validate func() error) (*admission.Attributes, error) {
+		a := &admission.Attributes{User: admission.ControllerManager, Operation: admission.Create, Kind: k,
+			Namespace: obj.GetNamespace(), Name: obj.GetName(), Object: obj, View: view()}
+		if admission.ExemptForControllers(k) {
+			return a, chain.Builtin().Run(ctx, a, validate)
+		}
+		return a, chain.Run(ctx, a, validate)
+	}
+}
+
 // New makes a writer.
 func New(reg *kinds.Registry, view func() fsm.View, p Proposer, fields *managedfields.Tracker, admit Admit) *Writer {
 	return &Writer{kinds: reg, view: view, proposer: p, admit: admit, fields: fields}

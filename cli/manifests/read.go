@@ -1,0 +1,106 @@
+package manifests
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+	"k8s.io/apimachinery/pkg/util/yaml"
+)
+
+// Read returns the objects of the paths as JSON. The path "-" is stdin. limit bounds the bytes of all files together.
+func Read(paths []string, recursive bool, stdin io.Reader, limit int64) ([]json.RawMessage, error) {
+	r := &reader{recursive: recursive, stdin: stdin, left: limit}
+	for _, path := range paths {
+		if err := r.path(path); err != nil {
+			return nil, err
+		}
+	}
+	if len(r.objects) == 0 {
+		return nil, errors.New("no objects were found: -f takes a manifest, a folder with .yaml, .yml or .json files, or - for the standard input")
+	}
+	return r.objects, nil
+}
+
+type reader struct {
+	recursive bool
+	stdin     io.Reader
+	left      int64
+	objects   []json.RawMessage
+}
+
+func (r *reader) path(path string) error {
+	if path == "-" {
+		return r.file("the standard input", r.stdin)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil || !info.IsDir() {
+		return r.file(path, f)
+	}
+	entries, err := os.ReadDir(path)
+	for _, e := range entries {
+		manifest := !e.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(e.Name()))
+		if err == nil && (manifest || e.IsDir() && r.recursive) {
+			err = r.path(filepath.Join(path, e.Name()))
+		}
+	}
+	return err
+}
+
+func (r *reader) file(name string, in io.Reader) error {
+	data, err := io.ReadAll(io.LimitReader(transform.NewReader(in, unicode.BOMOverride(transform.Nop)), r.left+1))
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	if r.left -= int64(len(data)); r.left < 0 {
+		return fmt.Errorf("%s: the manifests are too large: name fewer files", name)
+	}
+	documents := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(data), 4096)
+	for n := 1; ; n++ {
+		var raw json.RawMessage
+		if err = documents.Decode(&raw); errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = r.add(raw)
+		}
+		if err != nil {
+			return fmt.Errorf("%s, document %d: %w", name, n, err)
+		}
+	}
+}
+
+func (r *reader) add(raw json.RawMessage) error {
+	if len(raw) == 0 || string(raw) == "null" {
+		return nil
+	}
+	var head struct {
+		APIVersion, Kind string
+		Items            json.RawMessage
+	}
+	if json.Unmarshal(raw, &head) != nil || head.APIVersion == "" || head.Kind == "" {
+		return errors.New("a manifest needs an apiVersion and a kind")
+	}
+	if head.Items == nil || !strings.HasSuffix(head.Kind, "List") {
+		r.objects = append(r.objects, raw)
+		return nil
+	}
+	var items []json.RawMessage
+	err := json.Unmarshal(head.Items, &items)
+	for i := 0; err == nil && i < len(items); i++ {
+		err = r.add(items[i])
+	}
+	return err
+}

@@ -1,0 +1,103 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/json"
+)
+
+// hidden stands for a value of a Secret.
+const hidden = "(hidden)"
+
+// changedFields compares two versions of an object, without the fields that every write changes.
+func changedFields(before, after []byte, secret bool) ([]Field, error) {
+	var from, to map[string]any
+	if err := errors.Join(json.Unmarshal(before, &from), json.Unmarshal(after, &to)); err != nil {
+		return nil, err
+	}
+	for _, o := range []map[string]any{from, to} {
+		for _, name := range []string{"resourceVersion", "generation", "managedFields"} {
+			unstructured.RemoveNestedField(o, "metadata", name)
+		}
+		unstructured.RemoveNestedField(o, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
+	}
+	fields := compare(nil, "", from, to)
+	for i := range fields {
+		for _, value := range []*any{&fields[i].From, &fields[i].To} {
+			if secret && *value != nil { // annotations too, because tools keep copies of the data in them
+				*value = hidden
+			}
+		}
+	}
+	return fields, nil
+}
+
+// compare appends the differences below path.
+func compare(fields []Field, path string, from, to any) []Field {
+	if reflect.DeepEqual(from, to) {
+		return fields
+	}
+	old, oldOK := children(from)
+	next, nextOK := children(to)
+	found := len(fields)
+	if oldOK && nextOK {
+		steps := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(next))
+		slices.Sort(steps)
+		for _, step := range slices.Compact(steps) {
+			fields = compare(fields, path+step, old[step], next[step])
+		}
+	}
+	if len(fields) > found || path == "" || path == ".metadata" || path == ".metadata.annotations" { // these may be left empty above
+		return fields
+	}
+	return append(fields, Field{strings.TrimPrefix(path, "."), from, to})
+}
+
+// children returns the parts of a map, or of a list whose items have distinct names, by their step in a path.
+func children(v any) (map[string]any, bool) {
+	parts := map[string]any{}
+	switch v := v.(type) {
+	case nil:
+	case map[string]any:
+		for key, value := range v {
+			if strings.ContainsAny(key, ".[ \n") {
+				parts[fmt.Sprintf("[%q]", key)] = value
+			} else {
+				parts["."+key] = value
+			}
+		}
+	case []any:
+		for _, item := range v {
+			object, _ := item.(map[string]any)
+			if name, ok := object["name"].(string); ok {
+				parts["["+name+"]"] = item
+			}
+		}
+		return parts, len(parts) == len(v)
+	default:
+		return nil, false
+	}
+	return parts, true
+}
+
+// withoutValues words the refusal of a Secret. The messages of decoders and patches may quote the whole object.
+func withoutValues(err error) string {
+	if apierrors.IsForbidden(err) || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+		return err.Error()
+	}
+	text := "the Secret is invalid, or admission refuses it"
+	if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Details != nil {
+		for _, cause := range status.ErrStatus.Details.Causes {
+			text += fmt.Sprintf(" (%s: %s)", cause.Field, cause.Type)
+		}
+	}
+	return text + ": kubectl apply --dry-run=server shows the message, which may quote values"
+}

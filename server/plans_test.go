@@ -1,0 +1,94 @@
+package server_test
+
+import (
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	admissionv1 "k8s.io/api/admission/v1"
+	registrationv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/cli/manifests"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/plan"
+)
+
+func planOf(t *testing.T, cl *client.Client, text string) (r plan.Report, err error) {
+	objects, err := manifests.Read([]string{"-"}, false, strings.NewReader(text), plan.MaxRequest)
+	if err == nil {
+		err = cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: plan.Request{Objects: objects, Namespace: "new"}}, &r)
+	}
+	return r, err
+}
+
+func newWorkload(replicas int, argument string) string {
+	return fmt.Sprintf(`---
+{apiVersion: v1, kind: Namespace, metadata: {name: new}}
+---
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: %d, selector: {matchLabels: {a: b}},
+  template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: i, args: [%s]}]}}}}
+`, replicas, argument)
+}
+
+func TestAPlanCallsWebhooksAsADryRunAndWritesNothing(t *testing.T) {
+	c := config(t, "s1")
+	run(t, c)
+	cl := api(t, c)
+	var calls atomic.Int32
+	second := sync.OnceValue(func() error { _, err := planOf(t, cl, newWorkload(0, "a")); return err })
+	hook := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var review admissionv1.AdmissionReview
+		if err := json.NewDecoder(r.Body).Decode(&review); err != nil {
+			t.Error(err)
+			return
+		}
+		calls.Add(1)
+		if req := review.Request; !*req.DryRun || !strings.Contains(string(req.Options.Raw), `"dryRun":["All"]`) {
+			t.Errorf("%s of %s is no dry run", req.Operation, req.Kind)
+		}
+		if err := second(); !apierrors.IsTooManyRequests(err) {
+			t.Errorf("a second plan of the same user: %v", err)
+		}
+		review.Response = &admissionv1.AdmissionResponse{UID: review.Request.UID, Allowed: review.Request.Kind.Kind != "Pod", Result: &metav1.Status{Message: "not today"}}
+		w.Header().Set("Content-Type", "application/json")
+		if err := json.NewEncoder(w).Encode(review); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer hook.Close()
+	allSucceed(t, cl.Create(t.Context(), registrationv1.SchemeGroupVersion.WithResource("validatingwebhookconfigurations"),
+		&registrationv1.ValidatingWebhookConfiguration{ObjectMeta: metav1.ObjectMeta{Name: "hook"}, Webhooks: []registrationv1.ValidatingWebhook{{
+			Name: "hook.holt.test", SideEffects: new(registrationv1.SideEffectClassNoneOnDryRun), AdmissionReviewVersions: []string{"v1"}, TimeoutSeconds: new(int32(30)),
+			ClientConfig: registrationv1.WebhookClientConfig{URL: &hook.URL, CABundle: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: hook.Certificate().Raw})},
+			Rules: []registrationv1.RuleWithOperations{{Operations: []registrationv1.OperationType{"*"},
+				Rule: registrationv1.Rule{APIGroups: []string{"*"}, APIVersions: []string{"*"}, Resources: []string{"pods", "deployments", "deployments/status"}}}},
+		}}}))
+	r, err := planOf(t, cl, newWorkload(2, "a"))
+	if err != nil || r.Incomplete != "" || len(r.Blocked) != 1 || !strings.Contains(r.Blocked[0].Reason, "not today") || calls.Load() < 3 {
+		t.Errorf("%+v, %v, %d calls", r, err, calls.Load())
+	}
+	if err := cl.Get(t.Context(), namespaces, "", "new", &corev1.Namespace{}); !apierrors.IsNotFound(err) {
+		t.Errorf("the plan's namespace: %v", err)
+	}
+}
+
+func TestAPlanIsBounded(t *testing.T) {
+	c := config(t, "s1")
+	run(t, c)
+	r, err := planOf(t, api(t, c), newWorkload(1e9, strings.Repeat("x", 200<<10)))
+	if err != nil || !strings.Contains(r.Incomplete, "plan fewer") || r.Succeeds() {
+		t.Errorf("%+v, %v", r, err)
+	}
+	if _, err := planOf(t, api(t, c), strings.Repeat(`{"apiVersion":"v1","kind":"Pod"}`, 5001)); !apierrors.IsBadRequest(err) {
+		t.Errorf("too many objects: %v", err)
+	}
+}
