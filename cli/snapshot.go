@@ -14,20 +14,24 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/s3"
 	"github.com/holt-project/holt/server/backup"
 )
 
 func newSnapshot() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "snapshot", Short: "Save the cluster's state to a file, look at one, and restore it",
+		Long: "Save the cluster's state to a file, look at one, and restore it.\n\nEach FILE may be s3://BUCKET/NAME.",
 		// With both of these cobra refuses an unknown verb; it would print the help and succeed.
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotList())
+	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotList(), newSnapshotDrill(), newDrillChild())
 	return cmd
 }
 
@@ -54,6 +58,7 @@ func kubeconfigFlag(cmd *cobra.Command, kubeconfig *string) {
 }
 
 func newSnapshotSave() *cobra.Command {
+	var store s3.Config
 	var kubeconfig string
 	var plain, force bool
 	cmd := &cobra.Command{
@@ -67,7 +72,7 @@ With --plain it is not sealed: the file shows all Secrets.`,
 		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return visit(kubeconfig, func(v *backup.Client) error {
-				h, err := v.Save(cmd.Context(), args[0], plain, force)
+				h, err := v.SaveTo(cmd.Context(), store, args[0], plain, force)
 				if err != nil {
 					return err
 				}
@@ -79,6 +84,7 @@ With --plain it is not sealed: the file shows all Secrets.`,
 	kubeconfigFlag(cmd, &kubeconfig)
 	cmd.Flags().BoolVar(&plain, "plain", false, "do not seal the file")
 	cmd.Flags().BoolVar(&force, "force", false, "replace a file that is there")
+	s3Flags(cmd, &store)
 	return cmd
 }
 
@@ -90,6 +96,7 @@ func sealedBy(h backup.Header) string {
 }
 
 func newSnapshotInspect() *cobra.Command {
+	var store s3.Config
 	var keyring, output string
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
@@ -106,25 +113,28 @@ The checksum is always checked. What is in a sealed snapshot is only told and ch
 			if err != nil {
 				return err
 			}
-			f, err := os.Open(args[0])
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			report, err := backup.Inspect(f, ring)
-			if err != nil {
-				return fmt.Errorf("%s: %w", args[0], err)
-			}
-			if output == "json" {
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				return enc.Encode(report)
-			}
-			return printReport(cmd.OutOrStdout(), report)
+			return backup.Fetch(cmd.Context(), store, args[0], func(path string) error {
+				f, err := os.Open(path)
+				if err != nil {
+					return err
+				}
+				defer f.Close()
+				report, err := backup.Inspect(f, ring)
+				if err != nil {
+					return fmt.Errorf("%s: %w", args[0], err)
+				}
+				if output == "json" {
+					enc := json.NewEncoder(cmd.OutOrStdout())
+					enc.SetIndent("", "  ")
+					return enc.Encode(report)
+				}
+				return printReport(cmd.OutOrStdout(), report)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&keyring, "keyring", "", "file of the key ring, as holt keys export prints it")
 	cmd.Flags().StringVarP(&output, "output", "o", "", "json")
+	s3Flags(cmd, &store)
 	return cmd
 }
 
@@ -134,6 +144,9 @@ func readRing(path string) (ring encryption.Ring, err error) {
 		return ring, nil
 	}
 	data, err := os.ReadFile(path)
+	if err == nil {
+		data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	}
 	if err == nil {
 		err = json.Unmarshal(data, &ring)
 	}
@@ -165,6 +178,7 @@ func printReport(w io.Writer, r backup.Report) error {
 }
 
 func newSnapshotRestore() *cobra.Command {
+	var store s3.Config
 	var kubeconfig, keyring string
 	var yes bool
 	cmd := &cobra.Command{
@@ -189,7 +203,11 @@ to the server over TLS; the ring itself is not sent.`,
 				return err
 			}
 			return visit(kubeconfig, func(v *backup.Client) error {
-				a, err := v.Restore(cmd.Context(), args[0], ring)
+				var a backup.Answer
+				err := backup.Fetch(cmd.Context(), store, args[0], func(path string) (err error) {
+					a, err = v.Restore(cmd.Context(), path, ring)
+					return err
+				})
 				if err != nil {
 					return err
 				}
@@ -202,20 +220,26 @@ to the server over TLS; the ring itself is not sent.`,
 	kubeconfigFlag(cmd, &kubeconfig)
 	cmd.Flags().StringVar(&keyring, "keyring", "", "file of the key ring of the cluster that sealed the snapshot, if it was another one")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do it")
+	s3Flags(cmd, &store)
 	return cmd
 }
 
 func newSnapshotList() *cobra.Command {
+	var store s3.Config
 	var kubeconfig string
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List the scheduled snapshots on the disk of the server that the kubeconfig names",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use:   "list [s3://BUCKET/FOLDER]",
+		Short: "List the scheduled snapshots on the disk of the server that the kubeconfig names, or the files in an S3 store",
+		Args:  cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				return printBucket(cmd, store, args[0])
+			}
 			return visit(kubeconfig, func(v *backup.Client) error { return printEntries(cmd.Context(), cmd.OutOrStdout(), v) })
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)
+	s3Flags(cmd, &store)
 	return cmd
 }
 

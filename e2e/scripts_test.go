@@ -46,7 +46,13 @@ func runScripts(t *testing.T, c *harness.Cluster, p testscript.Params) {
 	must(t, os.Symlink(c.Programs().Holt, filepath.Join(programs, "holt")))
 	must(t, os.Symlink(c.Programs().Helm, filepath.Join(programs, "helm")))
 	s := scripted{c}
-	p.Setup = func(env *testscript.Env) error { return s.setup(env, programs) }
+	ownSetup := p.Setup
+	p.Setup = func(env *testscript.Env) error {
+		if err := s.setup(env, programs); err != nil || ownSetup == nil {
+			return err
+		}
+		return ownSetup(env)
+	}
 	p.Cmds = map[string]func(*testscript.TestScript, bool, []string){
 		"kubectl":    program("kubectl"),
 		"holt":       program("holt"),

@@ -2,8 +2,11 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -37,8 +40,15 @@ var clusterIdentity = []fsm.Selection{
 	{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService},
 }
 
+// KeptByRestore reports whether a restore keeps the running cluster's object with this key, instead of the backup's.
+func KeptByRestore(k fsm.Key) bool {
+	return slices.ContainsFunc(clusterIdentity, func(s fsm.Selection) bool {
+		return s.Resource == k.Resource && s.Namespace == k.Namespace && (s.Name == k.Name || s.Prefix && strings.HasPrefix(k.Name, s.Name))
+	})
+}
+
 // newBackups wires the backups of a server. cluster is the fingerprint of the cluster's CA.
-func newBackups(s *server, cluster string) backups {
+func newBackups(s *server, cluster string) (backups, error) {
 	here := backup.Header{
 		Cluster: cluster, Server: s.cfg.Name, Holt: s.cfg.Version, Kubernetes: api.DefaultVersion.GitVersion,
 		ClusterCIDR: s.cfg.clusterCIDRs().String(), ServiceCIDR: s.cfg.serviceCIDRs().String(),
@@ -47,12 +57,24 @@ func newBackups(s *server, cluster string) backups {
 	b := backups{store: s.store, restorer: backup.NewRestorer(s.raft, s.keys.Ring, here, clusterIdentity), log: s.cfg.Log}
 	if s.cfg.SnapshotInterval > 0 {
 		b.schedule = &backup.Schedule{Dir: s.cfg.SnapshotDir, Interval: s.cfg.SnapshotInterval, Keep: s.cfg.SnapshotKeep, Saver: saver, Log: s.cfg.Log}
+		if s.cfg.SnapshotS3 != "" {
+			bucket, prefix, err := s.cfg.S3.Open(s.cfg.SnapshotS3)
+			if err != nil {
+				return b, fmt.Errorf("--snapshot-s3: %w", err)
+			}
+			b.schedule.Uploader = backup.NewUploader(bucket, prefix, here, s.cfg.SnapshotS3Keep)
+		}
+		for _, c := range b.schedule.Collectors() {
+			if err := s.observability.metrics.Register(c); err != nil {
+				return b, err
+			}
+		}
 	}
 	b.handler = &backup.Handler{
 		Saver: saver, Restorer: b.restorer, Schedule: b.schedule,
 		Forwarder: admin.Forwarder{Leader: s.raft.Leader, Transport: transport(s.client)}, Allow: administers, Log: s.cfg.Log,
 	}
-	return b
+	return b, nil
 }
 
 // administers reports whether the request comes from an administrator, or from a server that forwards it. A right to

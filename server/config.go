@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/s3"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
@@ -56,6 +57,10 @@ type Config struct {
 	SnapshotInterval time.Duration
 	SnapshotKeep     int
 	SnapshotDir      string
+	// SnapshotS3, unless empty, is the s3:// folder in the store S3 that gets copies. The newest SnapshotS3Keep stay.
+	SnapshotS3     string
+	SnapshotS3Keep int
+	S3             s3.Config
 	// Version is that of the binary.
 	Version string
 	// HeartbeatTimeout is how long a server goes without word from the leader before it stands for election;
@@ -68,6 +73,8 @@ type Config struct {
 
 	// NoSites turns the built-in Ingresses, Gateways and ACME off. The servers should agree on it.
 	NoSites bool
+	// NoControllers turns the scheduler and all controllers off, for a restore drill. It has no flag.
+	NoControllers bool
 
 	// Authentication configures OIDC issuers and anonymous requests. The servers should agree on it.
 	Authentication oidc.Options
@@ -95,6 +102,7 @@ const (
 	DefaultUnreachableSeconds = 2
 	DefaultSnapshotInterval   = 6 * time.Hour
 	DefaultSnapshotKeep       = 8
+	DefaultSnapshotS3Keep     = 28
 	DefaultHeartbeatTimeout   = 400 * time.Millisecond
 	DefaultElectionTimeout    = 400 * time.Millisecond
 	DefaultDeadServerAfter    = time.Minute
@@ -123,6 +131,9 @@ func (c *Config) validate() error {
 	}
 	if c.SnapshotInterval < 0 || c.SnapshotInterval > 0 && c.SnapshotKeep < 1 {
 		errs = errors.Join(errs, errors.New("--snapshot-interval must not be negative, and --snapshot-keep must be at least 1"))
+	}
+	if c.SnapshotS3 != "" && (c.SnapshotInterval == 0 || c.SnapshotS3Keep < 1) {
+		errs = errors.Join(errs, errors.New("--snapshot-s3 needs a --snapshot-interval, and a --snapshot-s3-keep of at least 1"))
 	}
 	if c.SnapshotDir == "" {
 		c.SnapshotDir = c.path("snapshots")

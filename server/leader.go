@@ -61,6 +61,10 @@ func (s *server) lead(ctx context.Context) {
 	defer wg.Wait()
 	wg.Go(func() { s.raft.Group().RunAutopilot(ctx, autopilotPolicy(s.cfg, s.aliveNode)) })
 	s.bootstrap(ctx)
+	if s.cfg.NoControllers {
+		<-ctx.Done()
+		return
+	}
 	agents := nodehealth.NewDetector(agentPool{s.pool})
 	wg.Go(func() { agents.Run(ctx) })
 	run := func(chain admission.Chain, loops ...controllers.Controller) {

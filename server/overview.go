@@ -58,6 +58,9 @@ func describeServers(ctx context.Context, members []consensus.Observed, peers ht
 			}
 			if ok && st.Backups != nil {
 				out.LastBackup, out.BackupError = st.Backups.Newest, st.Backups.Error
+				if copies := st.Backups.S3; copies != nil {
+					out.S3Folder, out.LastS3Backup, out.S3Error = copies.Dir, copies.Newest, copies.Error
+				}
 			}
 		})
 	}

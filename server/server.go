@@ -172,7 +172,9 @@ func (s *server) open() error {
 		err = fmt.Errorf("%w; if an agent on this machine has the port, add %s to its --join and restart it", err, s.cfg.url())
 		return errors.Join(err, s.raft.Close(context.Background()), s.listener.Close())
 	}
-	s.backups = newBackups(s, fingerprint)
+	if s.backups, err = newBackups(s, fingerprint); err != nil {
+		return errors.Join(err, s.pool.Close(), s.raft.Close(context.Background()), s.listener.Close())
+	}
 	s.kubeconfig = &adminKubeconfig{cfg: s.cfg, store: s.store, members: s.raft.Members}
 	s.agents = &agents{transport: transport(s.peer)}
 	s.services = serviceclient.New(s.store.View, s.agents)

@@ -33,7 +33,11 @@ func (c *Client) Save(ctx context.Context, path string, plain, force bool) (Head
 		return Header{}, err
 	}
 	defer body.Close()
-	var header Header
+	return receive(body, path)
+}
+
+// receive writes a backup to path, if it arrives whole.
+func receive(body io.Reader, path string) (header Header, err error) {
 	err = datadir.Replace(path, func(w io.Writer) error {
 		f, err := Open(io.TeeReader(body, w))
 		if err != nil {

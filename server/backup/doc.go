@@ -17,7 +17,8 @@
 // text over TLS.
 //
 // A Saver writes backups, a Restorer reads them back, and a Schedule keeps some on the server's disk. A Handler offers
-// all three over HTTP to a Client.
+// all three over HTTP to a Client. An Uploader copies a Schedule's files to an S3 store. SaveTo and Fetch reach a store
+// from the client's machine, so a new cluster needs no credentials for a restore.
 //
 // Concurrency: a Handler and a Schedule may be used by any number of goroutines; Schedule.Run is called once. Everything
 // else belongs to one goroutine at a time.

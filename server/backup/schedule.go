@@ -44,6 +44,8 @@ type Schedule struct {
 	Interval time.Duration
 	Keep     int
 	Saver    *Saver
+	// Uploader, unless nil, copies the files to an S3 store.
+	Uploader *Uploader
 	// Free returns how many bytes the file system of a folder has left. Nil asks the kernel.
 	Free func(dir string) (uint64, error)
 	Log  *slog.Logger
@@ -69,6 +71,8 @@ type Status struct {
 	Newest time.Time `json:"newest,omitzero"`
 	// Error is why the last attempt failed; empty if it did not.
 	Error string `json:"error,omitempty"`
+	// S3 tells the same of the copies in an S3 store. It is nil without a store.
+	S3 *Status `json:"s3,omitempty"`
 }
 
 // Run works until ctx ends. A restart of the server does not change when the next file is due.
@@ -79,6 +83,11 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 	if err != nil {
 		s.Log.Error("the folder of the scheduled snapshots cannot be used", "error", err)
+	}
+	if s.Uploader != nil {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { s.Uploader.run(ctx, s) })
 	}
 	wait := min(time.Until(s.newest().Add(s.Interval)), s.Interval) // the clock may have been set back
 	for {
@@ -99,6 +108,9 @@ func (s *Schedule) Run(ctx context.Context) {
 			wait = min(s.Interval, retryPause)
 		}
 		s.note(err)
+		if s.Uploader != nil {
+			s.Uploader.wake()
+		}
 	}
 }
 
@@ -217,7 +229,11 @@ func (s *Schedule) note(err error) {
 func (s *Schedule) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Status{Dir: s.Dir, Newest: s.newest(), Error: s.failed}
+	st := Status{Dir: s.Dir, Newest: s.newest(), Error: s.failed}
+	if s.Uploader != nil {
+		st.S3 = s.Uploader.report()
+	}
+	return st
 }
 
 // List returns the files, the oldest first.

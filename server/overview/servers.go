@@ -24,6 +24,10 @@ type Server struct {
 	BackupError string    `json:"backupError,omitempty"`
 	// BackupSeconds is their interval. It is zero without a schedule, and if the server does not tell it.
 	BackupSeconds int64 `json:"backupSeconds,omitempty"`
+	// S3Folder, LastS3Backup and S3Error describe their copies in an S3 store.
+	S3Folder     string    `json:"s3Folder,omitempty"`
+	LastS3Backup time.Time `json:"lastS3Backup,omitzero"`
+	S3Error      string    `json:"s3Error,omitempty"`
 }
 
 func onMachine(name, unit string) string {
@@ -72,6 +76,9 @@ func checkBackups(r *Report, in Input) {
 	for _, s := range in.Servers {
 		if s.LastBackup.After(r.LastBackup) {
 			r.LastBackup = s.LastBackup
+		}
+		if s.S3Error != "" {
+			r.add(Warning, "", "server/"+s.Name, "the backup to S3 failed: "+s.S3Error, "holt snapshot list "+s.S3Folder)
 		}
 		switch age := in.Now.Sub(s.LastBackup); {
 		case s.BackupError != "":

@@ -1,0 +1,124 @@
+package drill
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/backup"
+)
+
+const (
+	// ChildCommand is the subcommand of holt snapshot that calls Child.
+	ChildCommand = "drill-child"
+	// inheritedFile is the backup, as the child sees it.
+	inheritedFile = "/proc/self/fd/3"
+	// privateDir is covered by the child's tmpfs.
+	privateDir = "/tmp"
+	timeLimit  = time.Hour
+)
+
+// input goes to the child through a pipe, because it has the keys.
+type input struct {
+	Ring    encryption.Ring `json:",omitzero"`
+	Servers int
+}
+
+// Run drills the backup at path.
+func Run(ctx context.Context, path string, ring encryption.Ring, servers int) (*Report, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return nil, errors.New("a drill needs a regular file")
+	}
+	if found, err := backup.Inspect(f, ring); err != nil {
+		return nil, err
+	} else if !found.Opened {
+		return nil, errors.New("the backup is encrypted: name the output of holt keys export with --keyring")
+	}
+	in, err := json.Marshal(input{ring, servers})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeLimit)
+	defer cancel()
+	child := exec.CommandContext(ctx, "/proc/self/exe", "snapshot", ChildCommand)
+	child.Stdin, child.ExtraFiles, child.Env, child.SysProcAttr = bytes.NewReader(in), []*os.File{f}, []string{}, namespaces()
+	runtime.LockOSThread() // Pdeathsig fires when the starting thread ends
+	defer runtime.UnlockOSThread()
+	out, err := child.Output()
+	switch exit, started := errors.AsType[*exec.ExitError](err); {
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("the drill was stopped: %w", context.Cause(ctx))
+	case started && len(exit.Stderr) > 0:
+		return nil, errors.New(strings.TrimPrefix(strings.TrimSpace(string(exit.Stderr)), "holt: "))
+	case started:
+		return nil, fmt.Errorf("the drill ended early (%w): if memory is short, use --servers 1", err)
+	case err != nil:
+		return nil, fmt.Errorf("the drill gets no namespaces (%w): run it as root", err)
+	}
+	report := &Report{}
+	return report, json.Unmarshal(out, report)
+}
+
+func namespaces() *syscall.SysProcAttr {
+	attr := &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID, Pdeathsig: unix.SIGKILL}
+	if os.Geteuid() != 0 {
+		attr.Cloneflags |= unix.CLONE_NEWUSER
+		attr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}}
+		attr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}}
+	}
+	return attr
+}
+
+// Child carries out the drill inside its namespaces. The servers end with the process.
+func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
+	var in input
+	links, err := net.Interfaces()
+	connected := slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&net.FlagUp != 0 })
+	if err != nil || connected || os.Getpid() != 1 || json.NewDecoder(stdin).Decode(&in) != nil {
+		return errors.New("this command is a part of holt snapshot drill: run that")
+	}
+	if err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err == nil {
+		err = unix.Mount("holt-drill", privateDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0700")
+	}
+	if err != nil {
+		return fmt.Errorf("the drill cannot mount its folder (%w): run it as root", err)
+	}
+	// If memory runs out, the kernel should kill the drill rather than production. The drill works without this too.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
+	header, objects, err := readBackup(inheritedFile, in.Ring)
+	if err != nil {
+		return err
+	}
+	clients, err := startServers(ctx, header, in.Servers)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	if _, err := backup.NewClient(clients[0]).Restore(ctx, inheritedFile, in.Ring); err != nil {
+		return fmt.Errorf("the restore failed: %w", err)
+	}
+	report := &Report{Backup: header, Servers: in.Servers, RestoreSeconds: time.Since(began).Seconds(), Read: map[string]int{}}
+	for i, o := range objects {
+		report.verify(ctx, clients[i%len(clients)], o)
+	}
+	return json.NewEncoder(stdout).Encode(report)
+}

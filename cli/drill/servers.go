@@ -1,0 +1,78 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup"
+)
+
+// raftTimeout is long, because a change of leader on a busy machine would fail the restore.
+const raftTimeout = 2 * time.Second
+
+// startServers starts a new cluster with the backup's address ranges, and returns a client of each server.
+func startServers(ctx context.Context, h backup.Header, n int) (clients []*client.Client, err error) {
+	c := server.Config{NoControllers: true, NoSites: true, Bind: netip.MustParseAddr("127.0.1.0"), Port: server.DefaultPort,
+		GossipPort: gossip.DefaultPort, HeartbeatTimeout: raftTimeout, ElectionTimeout: raftTimeout, MinVoters: 1, Log: slog.New(slog.DiscardHandler)}
+	if err := errors.Join(parseRanges(h.ClusterCIDR, &c.ClusterCIDR, &c.SecondaryClusterCIDR),
+		parseRanges(h.ServiceCIDR, &c.ServiceCIDR, &c.SecondaryServiceCIDR)); err != nil {
+		return nil, fmt.Errorf("%w: %w", backup.ErrDamaged, err)
+	}
+	if c.ServiceCIDR.Addr().Is6() {
+		c.Bind = netip.MustParseAddr("fd68:6f6c:7464::")
+	}
+	for i := range n {
+		c.Name, c.Bind = fmt.Sprint("drill-", i+1), c.Bind.Next()
+		c.DataDir = filepath.Join(privateDir, c.Name)
+		admin, err := startServer(ctx, c)
+		if err != nil {
+			return nil, fmt.Errorf("server %s did not start: %w", c.Name, err)
+		}
+		if clients = append(clients, admin); i == 0 {
+			token, err := os.ReadFile(filepath.Join(c.DataDir, "server-token"))
+			if err != nil {
+				return nil, err
+			}
+			c.Join, c.Token = []string{"https://" + netip.AddrPortFrom(c.Bind, c.Port).String()}, strings.TrimSpace(string(token))
+		}
+	}
+	return clients, nil
+}
+
+func parseRanges(text string, primary, secondary *netip.Prefix) error {
+	first, second, _ := strings.Cut(text, ",")
+	return errors.Join(primary.UnmarshalText([]byte(first)), secondary.UnmarshalText([]byte(second)))
+}
+
+func startServer(ctx context.Context, c server.Config) (*client.Client, error) {
+	loopback, err := netlink.LinkByName("lo")
+	if err == nil {
+		err = netlink.LinkSetUp(loopback)
+	}
+	if err == nil && c.Bind.Is6() {
+		err = netlink.AddrAdd(loopback, &netlink.Addr{IPNet: netlink.NewIPNet(c.Bind.AsSlice()), Flags: unix.IFA_F_NODAD})
+	}
+	if err != nil {
+		return nil, err
+	}
+	started := make(chan error, 2)
+	c.Ready = func() { started <- nil }
+	go func() { started <- errors.Join(server.Run(ctx, c), ctx.Err()) }()
+	if err := <-started; err != nil {
+		return nil, err
+	}
+	return client.FromKubeconfig(filepath.Join(c.DataDir, "admin.kubeconfig"), "holt-drill")
+}

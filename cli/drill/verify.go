@@ -1,0 +1,119 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"text/tabwriter"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/customresources"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// Report is the result of a drill. Each object of the backup counts in one of Read, Identity, Unserved and Problems.
+type Report struct {
+	Backup         backup.Header `json:"backup"`
+	Servers        int           `json:"servers"`
+	RestoreSeconds float64       `json:"restoreSeconds"`
+	// Read counts, by resource, the objects that the API returned after the restore.
+	Read map[string]int `json:"read"`
+	// Identity counts the old cluster's CA, tokens and the like, which no restore brings back.
+	Identity int `json:"identity"`
+	// Unserved counts custom objects that were only decoded, because their version is not served.
+	Unserved int      `json:"unserved"`
+	Problems []string `json:"problems,omitempty"`
+}
+
+// object is an object of the backup. Its resource is empty if the API does not serve it.
+type object struct {
+	key      fsm.Key
+	uid      types.UID
+	resource schema.GroupVersionResource
+}
+
+// readBackup decodes every object of the file.
+func readBackup(path string, ring encryption.Ring) (h backup.Header, objects []object, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return h, nil, err
+	}
+	defer f.Close()
+	file, err := backup.Open(f)
+	if err != nil {
+		return h, nil, err
+	}
+	body, err := file.Body(ring)
+	if err != nil {
+		return h, nil, err
+	}
+	reg := kinds.Builtin()
+	store := fsm.New(reg.Schema(), 0)
+	if err := store.Restore(body); err != nil {
+		return h, nil, fmt.Errorf("%w: drill with holt %s, which wrote the backup", err, file.Holt)
+	}
+	reg.Extend(customresources.NewCatalog(store, nil).Kinds)
+	for stored := range store.View().All() {
+		o, k := object{key: stored.Key, uid: stored.Value.GetUID()}, reg.ByStore(stored.Resource)
+		if custom, ok := stored.Value.(*kinds.CustomObject); ok {
+			k = reg.Of(custom) // its own version needs no conversion webhook
+		}
+		if k != nil {
+			o.resource = k.GVR()
+		}
+		objects = append(objects, o)
+	}
+	return file.Header, objects, nil
+}
+
+func (r *Report) verify(ctx context.Context, c *client.Client, o object) {
+	switch {
+	case server.KeptByRestore(o.key):
+		r.Identity++
+	case o.resource.Empty():
+		r.Unserved++
+	default:
+		var got metav1.PartialObjectMetadata
+		if err := c.Get(ctx, o.resource, o.key.Namespace, o.key.Name, &got); err != nil {
+			r.Problems = append(r.Problems, fmt.Sprintf("%s: %v", o.key, err))
+		} else if got.UID != o.uid {
+			r.Problems = append(r.Problems, fmt.Sprintf("%s: its UID is %s, but %s in the backup", o.key, got.UID, o.uid))
+		} else {
+			r.Read[o.resource.GroupResource().String()]++
+		}
+	}
+}
+
+// Print writes the report for people.
+func (r *Report) Print(out io.Writer) error {
+	w, read := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), 0
+	fmt.Fprintln(w, "RESOURCE\tREAD")
+	for _, resource := range slices.Sorted(maps.Keys(r.Read)) {
+		fmt.Fprintf(w, "%s\t%d\n", resource, r.Read[resource])
+		read += r.Read[resource]
+	}
+	fmt.Fprintf(w, "\nThe backup of %s, revision %d, was restored in %.1f s.\n", r.Backup.Created.Format(time.RFC3339), r.Backup.Revision, r.RestoreSeconds)
+	fmt.Fprintf(w, "%d of %d objects were read back. %d are the old cluster's identity, which a restore leaves out.\n", read, r.Backup.Objects, r.Identity)
+	if r.Unserved > 0 {
+		fmt.Fprintf(w, "%d custom objects were only decoded, because their version is not served.\n", r.Unserved)
+	}
+	for _, problem := range r.Problems {
+		fmt.Fprintln(w, "Problem:", problem)
+	}
+	if len(r.Problems) == 0 {
+		fmt.Fprintln(w, "The drill passed, and its cluster is removed.")
+	}
+	return w.Flush()
+}

@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"fmt"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/internal/s3"
+)
+
+// s3Flags adds the flags that say how to reach an S3 store.
+func s3Flags(cmd *cobra.Command, c *s3.Config) {
+	f := cmd.Flags()
+	f.StringVar(&c.Endpoint, "s3-endpoint", "", "store of s3:// addresses, as https://HOST[:PORT] (default: $AWS_ENDPOINT_URL)")
+	f.StringVar(&c.Region, "s3-region", "", "region of the bucket (default: $AWS_REGION, that of an AWS endpoint, or us-east-1)")
+	f.StringVar(&c.CredentialsFile, "s3-credentials-file", "", "file that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (default: the environment)")
+	f.StringVar(&c.CAFile, "s3-ca-file", "", "CA of the store, in PEM (default: $AWS_CA_BUNDLE, or this machine's CAs)")
+	f.BoolVar(&c.VirtualHost, "s3-virtual-host", false, "address the bucket as BUCKET.HOST instead of HOST/BUCKET")
+}
+
+func printBucket(cmd *cobra.Command, store s3.Config, address string) error {
+	bucket, prefix, err := store.Open(address)
+	if err != nil {
+		return err
+	}
+	objects, err := bucket.List(cmd.Context(), prefix)
+	if err != nil {
+		return err
+	}
+	t := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "NAME\tUPLOADED\tBYTES")
+	for _, o := range objects {
+		fmt.Fprintf(t, "%s\t%s\t%d\n", bucket.Address(o.Key), o.LastModified.Format(time.RFC3339), o.Size)
+	}
+	return t.Flush()
+}

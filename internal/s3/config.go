@@ -1,0 +1,130 @@
+package s3
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+const (
+	// Scheme begins the address of an object or folder: s3://BUCKET/KEY.
+	Scheme = "s3://"
+	// stall is how long a connection may be silent. requestTimeout bounds a whole transfer.
+	stall          = time.Minute
+	requestTimeout = 2 * time.Hour
+)
+
+// Config says how to reach a store. The usual AWS_ variables stand in for empty fields.
+type Config struct {
+	Endpoint, Region        string
+	CredentialsFile, CAFile string
+	// VirtualHost puts the bucket into the host name instead of the path.
+	VirtualHost bool
+}
+
+// Open returns the bucket and the key of an address. It sends no request.
+func (c Config) Open(address string) (b *Bucket, key string, err error) {
+	rest, ok := strings.CutPrefix(address, Scheme)
+	name, key, _ := strings.Cut(rest, "/")
+	if !ok || s3utils.CheckValidBucketName(name) != nil {
+		return nil, "", errors.New("an address in S3 is s3://BUCKET/NAME, with a valid name of a bucket")
+	}
+	base, err := url.Parse(cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL")))
+	if err != nil || base.Scheme != "https" && base.Scheme != "http" || base.Host == "" || base.User != nil || strings.Trim(base.Path, "/") != "" {
+		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must name the store as https://HOST[:PORT]")
+	}
+	b = &Bucket{name: name, credentialsFile: c.CredentialsFile,
+		region: cmp.Or(c.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*base), "us-east-1"),
+		base:   url.URL{Scheme: base.Scheme, Host: base.Host, Path: "/" + name + "/"}}
+	if c.VirtualHost {
+		b.base.Host, b.base.Path = name+"."+base.Host, "/"
+	}
+	b.client, err = newClient(cmp.Or(c.CAFile, os.Getenv("AWS_CA_BUNDLE")))
+	return b, key, err
+}
+
+func newClient(caFile string) (*http.Client, error) {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial, DisableKeepAlives: true, DisableCompression: true,
+		ExpectContinueTimeout: time.Second}
+	if caFile != "" {
+		text, err := readText(caFile)
+		if err != nil {
+			return nil, fmt.Errorf("--s3-ca-file: %w", err)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("--s3-ca-file: %s has no certificate in PEM", caFile)
+		}
+	}
+	return &http.Client{Transport: transport, Timeout: requestTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, nil
+}
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: stall}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return stallConn{conn}, nil
+}
+
+// stallConn fails when no byte has moved in either direction for a while.
+type stallConn struct{ net.Conn }
+
+func (c stallConn) Read(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stall)) // Read reports a closed connection
+	return c.Conn.Read(p)
+}
+
+func (c stallConn) Write(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stall)) // Write reports a closed connection
+	return c.Conn.Write(p)
+}
+
+// readText reads a small file in UTF-8 or UTF-16.
+func readText(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(transform.NewReader(io.LimitReader(f, 4<<20), unicode.BOMOverride(transform.Nop)))
+}
+
+// credentials reads the environment, or else a file of NAME=VALUE lines. Of a file with profiles it reads [default].
+func credentials(path string) (id, secret, token string, err error) {
+	lookUp, source := os.Getenv, "the environment, or in the file of --s3-credentials-file"
+	if path != "" {
+		text, err := readText(path)
+		if err != nil {
+			return "", "", "", fmt.Errorf("--s3-credentials-file: %w", err)
+		}
+		values, profile := map[string]string{}, "[default]"
+		for line := range strings.Lines(string(text)) {
+			if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") {
+				profile = line
+			} else if name, value, ok := strings.Cut(strings.TrimPrefix(line, "export "), "="); ok && profile == "[default]" {
+				values[strings.ToUpper(strings.TrimSpace(name))] = strings.Trim(value, " \t\"'")
+			}
+		}
+		lookUp, source = func(name string) string { return values[name] }, path
+	}
+	if id, secret = lookUp("AWS_ACCESS_KEY_ID"), lookUp("AWS_SECRET_ACCESS_KEY"); id == "" || secret == "" {
+		return "", "", "", fmt.Errorf("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in %s", source)
+	}
+	return id, secret, lookUp("AWS_SESSION_TOKEN"), nil
+}

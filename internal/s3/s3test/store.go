@@ -1,0 +1,123 @@
+package s3test
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"html"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/holt-project/holt/internal/s3"
+)
+
+// Store has the bucket "bucket", for the access key "id" with the secret "secret".
+type Store struct {
+	Config s3.Config
+	// Down makes every request fail.
+	Down    atomic.Bool
+	objects sync.Map
+}
+
+// New serves a store until the test ends.
+func New(t testing.TB) *Store {
+	s, dir := &Store{}, t.TempDir()
+	web := httptest.NewTLSServer(http.HandlerFunc(s.serve))
+	t.Cleanup(web.Close)
+	s.Config = s3.Config{Endpoint: web.URL, Region: "here", CAFile: filepath.Join(dir, "ca.pem"), CredentialsFile: filepath.Join(dir, "credentials")}
+	if err := errors.Join(
+		os.WriteFile(s.Config.CAFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}), 0o600),
+		os.WriteFile(s.Config.CredentialsFile, []byte("AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// Put stores an object.
+func (s *Store) Put(key, content string) { s.objects.Store(key, content) }
+
+// Keys returns the keys of all objects, sorted.
+func (s *Store) Keys() (keys []string) {
+	for key := range s.objects.Range {
+		keys = append(keys, key.(string))
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+func (s *Store) serve(w http.ResponseWriter, r *http.Request) {
+	refuse := func(status int, code string) { http.Error(w, "<Error><Code>"+code+"</Code></Error>", status) }
+	body, err := io.ReadAll(r.Body)
+	key, inBucket := strings.CutPrefix(r.URL.Path, "/bucket/")
+	switch content, exists := s.objects.Load(key); {
+	case s.Down.Load():
+		refuse(http.StatusServiceUnavailable, "ServiceUnavailable")
+	case err != nil || !signed(r, body):
+		refuse(http.StatusForbidden, "SignatureDoesNotMatch")
+	case !inBucket:
+		refuse(http.StatusNotFound, "NoSuchBucket")
+	case r.ContentLength < 0:
+		refuse(http.StatusLengthRequired, "MissingContentLength")
+	case r.Method == http.MethodPut:
+		s.Put(key, string(body))
+	case r.Method == http.MethodDelete:
+		s.objects.Delete(key)
+		w.WriteHeader(http.StatusNoContent)
+	case r.FormValue("list-type") == "2":
+		s.list(w, r.FormValue("prefix"), r.FormValue("continuation-token"))
+	case exists:
+		fmt.Fprint(w, content)
+	default:
+		refuse(http.StatusNotFound, "NoSuchKey")
+	}
+}
+
+func (s *Store) list(w io.Writer, prefix, from string) {
+	fmt.Fprint(w, `<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`)
+	for i, key := range slices.DeleteFunc(s.Keys(), func(key string) bool { return key < from || !strings.HasPrefix(key, prefix) }) {
+		if i == 2 {
+			fmt.Fprintf(w, "<IsTruncated>true</IsTruncated><NextContinuationToken>%s</NextContinuationToken>", html.EscapeString(key))
+			break
+		}
+		if content, ok := s.objects.Load(key); ok {
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>",
+				html.EscapeString(key), len(content.(string)))
+		}
+	}
+	fmt.Fprint(w, "</ListBucketResult>")
+}
+
+// signed verifies Signature Version 4 over the request as it arrived.
+func signed(r *http.Request, body []byte) bool {
+	var scope, names, signature string
+	if _, err := fmt.Sscanf(strings.ReplaceAll(r.Header.Get("Authorization"), ",", " "),
+		"AWS4-HMAC-SHA256 Credential=id/%s SignedHeaders=%s Signature=%s", &scope, &names, &signature); err != nil {
+		return false
+	}
+	headers := r.Header.Clone()
+	headers.Set("Host", r.Host)
+	path, query, _ := strings.Cut(r.RequestURI, "?")
+	canonical := fmt.Appendf(nil, "%s\n%s\n%s\n", r.Method, path, query)
+	for name := range strings.SplitSeq(names, ";") {
+		canonical = fmt.Appendf(canonical, "%s:%s\n", name, headers.Get(name))
+	}
+	canonical = fmt.Appendf(canonical, "\n%s\n%x", names, sha256.Sum256(body))
+	date, key := headers.Get("X-Amz-Date"), []byte("AWS4secret")
+	day, _, _ := strings.Cut(date, "T")
+	for _, part := range []string{day, "here", "s3", "aws4_request", fmt.Sprintf("AWS4-HMAC-SHA256\n%s\n%s\n%x", date, scope, sha256.Sum256(canonical))} {
+		mac := hmac.New(sha256.New, key)
+		mac.Write([]byte(part))
+		key = mac.Sum(nil)
+	}
+	return signature == fmt.Sprintf("%x", key)
+}

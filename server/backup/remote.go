@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/holt-project/holt/internal/s3"
+)
+
+// SaveTo is Save for a target that is a path or an s3:// address.
+func (c *Client) SaveTo(ctx context.Context, store s3.Config, target string, plain, force bool) (h Header, err error) {
+	if !strings.HasPrefix(target, s3.Scheme) {
+		return c.Save(ctx, target, plain, force)
+	}
+	err = staged(store, target, func(bucket *s3.Bucket, key, file string) error {
+		if !force { // not every store has conditional writes
+			if objects, err := bucket.List(ctx, key); err != nil {
+				return err
+			} else if slices.ContainsFunc(objects, func(o s3.Object) bool { return o.Key == key }) {
+				return fmt.Errorf("%s is there already: choose another name, or replace it with --force", target)
+			}
+		}
+		if h, err = c.Save(ctx, file, plain, false); err != nil {
+			return err
+		}
+		return upload(ctx, bucket, key, file)
+	})
+	return h, err
+}
+
+// Fetch calls use with the path of a backup. A source in S3 is downloaded to a temporary file for that time.
+func Fetch(ctx context.Context, store s3.Config, source string, use func(path string) error) error {
+	if !strings.HasPrefix(source, s3.Scheme) {
+		return use(source)
+	}
+	return staged(store, source, func(bucket *s3.Bucket, key, file string) error {
+		body, err := bucket.Get(ctx, key)
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		if _, err := receive(io.LimitReader(body, maxFile), file); err != nil {
+			return fmt.Errorf("%s: %w", source, err)
+		}
+		return use(file)
+	})
+}
+
+// staged calls do with an object's place in the store, and with a path in a private temporary folder.
+func staged(store s3.Config, address string, do func(bucket *s3.Bucket, key, file string) error) error {
+	bucket, key, err := store.Open(address)
+	if err != nil {
+		return err
+	}
+	if key == "" || strings.HasSuffix(key, "/") {
+		return fmt.Errorf("%s is a folder: name a file; holt snapshot list %[1]s shows the files", address)
+	}
+	dir, err := os.MkdirTemp("", "holt-s3-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	return do(bucket, key, filepath.Join(dir, "backup"))
+}

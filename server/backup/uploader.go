@@ -1,0 +1,138 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/s3"
+)
+
+// Uploader copies the files of a Schedule to an S3 store, and removes the oldest there. The schedule never waits for it.
+type Uploader struct {
+	bucket  *s3.Bucket
+	folder  string
+	keep    int
+	written chan struct{}
+
+	mu     sync.Mutex
+	status Status // guarded by mu
+}
+
+// NewUploader makes an uploader that keeps keep files in prefix/CLUSTER/SERVER/. It touches no other folder, so
+// clusters can share a prefix, and a server with a wrong clock cannot remove another server's files.
+func NewUploader(bucket *s3.Bucket, prefix string, here Header, keep int) *Uploader {
+	folder := path.Join("/", prefix, fmt.Sprintf("%.16s", here.Cluster), here.Server)[1:] + "/"
+	return &Uploader{bucket: bucket, folder: folder, keep: keep, written: make(chan struct{}, 1), status: Status{Dir: bucket.Address(folder)}}
+}
+
+func (u *Uploader) wake() {
+	select {
+	case u.written <- struct{}{}:
+	default:
+	}
+}
+
+func (u *Uploader) run(ctx context.Context, s *Schedule) {
+	for {
+		err := u.sync(ctx, s)
+		if ctx.Err() != nil {
+			return
+		}
+		var retry <-chan time.Time
+		failure := ""
+		if err != nil {
+			s.Log.Error("the backups in S3 are not up to date; it is tried again", "error", err)
+			retry, failure = time.After(retryPause), err.Error()
+		}
+		u.mu.Lock()
+		u.status.Error = failure
+		u.mu.Unlock()
+		select {
+		case <-u.written:
+		case <-retry:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// sync uploads the files that the store lacks, the newest first. It removes old files only after all uploads.
+func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
+	stored, err := u.names(ctx)
+	if err != nil {
+		return err
+	}
+	local, err := s.names()
+	if err != nil {
+		return err
+	}
+	local = local[max(0, len(local)-u.keep):]
+	for _, name := range slices.Backward(local) {
+		if !slices.Contains(stored, name) {
+			file := filepath.Join(s.Dir, name)
+			if err := upload(ctx, u.bucket, u.folder+name, file); err != nil {
+				if _, gone := os.Stat(file); errors.Is(gone, os.ErrNotExist) {
+					return nil // the schedule has replaced the file, and wakes the uploader
+				}
+				return err
+			}
+		}
+		u.noteStored(name)
+	}
+	older := slices.DeleteFunc(stored, func(name string) bool { return slices.Contains(local, name) })
+	for _, name := range older[:max(0, len(older)+len(local)-u.keep)] {
+		if err := u.bucket.Delete(ctx, u.folder+name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// names returns the scheduled files in the folder, the oldest first.
+func (u *Uploader) names(ctx context.Context) (names []string, err error) {
+	objects, err := u.bucket.List(ctx, u.folder)
+	for _, o := range objects {
+		name, inside := strings.CutPrefix(o.Key, u.folder)
+		if _, scheduled := timeOf(name); inside && scheduled {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+func (u *Uploader) noteStored(name string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if made, _ := timeOf(name); made.After(u.status.Newest) {
+		u.status.Newest = made
+	}
+}
+
+func (u *Uploader) report() *Status {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return new(u.status)
+}
+
+// upload verifies the checksum of a backup, and stores the file under key.
+func upload(ctx context.Context, bucket *s3.Bucket, key, file string) error {
+	if err := check(file, encryption.Ring{}); err != nil {
+		return err
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return bucket.Put(ctx, key, f)
+}
