@@ -1,8 +1,8 @@
 package fsm
 
-// Fork returns a private store that begins with the present objects. It copies no object, and neither store sees the
+// Fork returns a private store that begins with the objects of s. It copies no object, and neither store sees the
 // other's later changes. The fork refuses with ErrFull to grow by more than about growth bytes.
-func (s *Store) Fork(eventCap int, growth int64) *Store {
+func Fork(s *Store, eventCap int, growth int64) *Store {
 	now := *s.state.Load()
 	now.outcomes, now.staged = outcomes{}, nil // both stores would append to the same slices
 	schema := *s.schema

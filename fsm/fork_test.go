@@ -18,7 +18,7 @@ func TestAForkIsPrivateAndBounded(t *testing.T) {
 		}
 	}
 	encode()
-	digest, fork := s.View().Digest(), s.Fork(1, 1<<16)
+	digest, fork := s.View().Digest(), fsm.Fork(s, 1, 1<<16)
 	apply(t, fork, update(cm("n", "a", "2")), update(cm("n", "a", "3")), remove(cm("n", "a", "")))
 	if encode(); s.View().Digest() != digest || encodings != 1 {
 		t.Errorf("the fork changed its origin: %s, %d encodings", s.View().Digest(), encodings)

@@ -73,6 +73,7 @@ func (a *applier) apply(ctx context.Context, raw []byte) Object {
 	before, after, err := a.write(ctx, k, &u, &o)
 	if err == nil && before != nil {
 		o.Fields, err = changedFields(before, after, secret)
+		a.spend(len(o.Fields) * maxPath)
 	}
 	switch {
 	case err != nil && secret:

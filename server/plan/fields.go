@@ -14,8 +14,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/json"
 )
 
-// hidden stands for a value of a Secret.
-const hidden = "(hidden)"
+const (
+	// hidden stands for a value of a Secret.
+	hidden = "(hidden)"
+	// Beyond these bounds a map or list counts as one field, because each of its fields would repeat the path.
+	maxPath   = 256
+	maxFields = 1000
+)
 
 // changedFields compares two versions of an object, without the fields that every write changes.
 func changedFields(before, after []byte, secret bool) ([]Field, error) {
@@ -28,6 +33,9 @@ func changedFields(before, after []byte, secret bool) ([]Field, error) {
 			unstructured.RemoveNestedField(o, "metadata", name)
 		}
 		unstructured.RemoveNestedField(o, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
+		if left, _, _ := unstructured.NestedMap(o, "metadata", "annotations"); len(left) == 0 {
+			unstructured.RemoveNestedField(o, "metadata", "annotations")
+		}
 	}
 	fields := compare(nil, "", from, to)
 	for i := range fields {
@@ -48,14 +56,14 @@ func compare(fields []Field, path string, from, to any) []Field {
 	old, oldOK := children(from)
 	next, nextOK := children(to)
 	found := len(fields)
-	if oldOK && nextOK {
+	if oldOK && nextOK && (path == "" || len(path) < maxPath && found+len(old)+len(next) < maxFields) {
 		steps := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(next))
 		slices.Sort(steps)
 		for _, step := range slices.Compact(steps) {
 			fields = compare(fields, path+step, old[step], next[step])
 		}
 	}
-	if len(fields) > found || path == "" || path == ".metadata" || path == ".metadata.annotations" { // these may be left empty above
+	if len(fields) > found {
 		return fields
 	}
 	return append(fields, Field{strings.TrimPrefix(path, "."), from, to})

@@ -115,7 +115,7 @@ func (h *Handler) plan(ctx context.Context, req Request, user auth.User) (*Repor
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	store := h.Store.Fork(maxWrites, maxBytes)
+	store := fsm.Fork(h.Store, maxWrites, maxBytes)
 	before, log := store.View(), &Log{store: store, stop: stop}
 	parts, err := h.Wire(store, log)
 	if err != nil {
