@@ -21,6 +21,10 @@ func (a *agent) openPods() error {
 	if err != nil {
 		return err
 	}
+	noSeccomp := binary.Check()
+	if noSeccomp != nil {
+		a.Log.Warn("containers are less confined", "error", noSeccomp)
+	}
 	// Not from the Node: a new one has no status yet.
 	capacity, allocatable, err := a.resources()
 	if err != nil {
@@ -37,7 +41,7 @@ func (a *agent) openPods() error {
 	a.desired = &desired{cluster: a.cluster, static: a.static, synced: a.synced}
 	a.fence = newFence(a)
 	a.pods = pods.New(pods.Config{
-		Sysctls: sysctls, PodPids: a.PodMaxPids, Runtimes: a.Runtimes,
+		Sysctls: sysctls, PodPids: a.PodMaxPids, Runtimes: a.Runtimes, NoSeccomp: noSeccomp,
 		NodeIPs: a.nodeIPs, RunDir: a.RunDir, DataDir: a.DataDir, LogDir: a.data("logs"), CgroupRoot: a.CgroupRoot,
 		ShimBinary: shim, ClusterDomain: a.grant.Cluster.Domain, Resolv: a.resolv, Capacity: capacity, Allocatable: allocatable,
 		// The limit lies above allocatable by the hard eviction threshold, so pods are evicted before the kernel kills one.

@@ -2,12 +2,24 @@ package cli
 
 import (
 	"fmt"
+	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
 
 // version is set by the build.
 var version = "dev"
+
+// go install sets no version, but records that of the module.
+func init() {
+	if version != "dev" {
+		return
+	}
+	if build, ok := debug.ReadBuildInfo(); ok && strings.HasPrefix(build.Main.Version, "v") {
+		version = build.Main.Version
+	}
+}
 
 func newVersion() *cobra.Command {
 	return &cobra.Command{

@@ -106,6 +106,8 @@ type Config struct {
 	PodPids int64
 	// SeccompDir has the profiles that pods name as Localhost ones. Empty means the folder seccomp of DataDir.
 	SeccompDir string
+	// NoSeccomp is the reason why the shim cannot filter system calls, or nil.
+	NoSeccomp error
 	// Sysctls says which kernel parameters pods may set.
 	Sysctls oci.Sysctls
 	// ClusterDomain is the end of the names of pods with a subdomain. Empty means cluster.local.

@@ -57,6 +57,7 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 		Pod: pod, Container: c, Image: img.Config, Rootfs: rootfs, User: user, Env: env, Hostname: hostname(pod),
 		Shm: shm, Mounts: append(declared, mounts...), Capacity: s.m.cfg.Capacity,
 		OOMFloor: s.m.oomFloor, Capabilities: s.m.capabilities, Profiles: s.m.cfg.SeccompDir, HugePages: s.m.pages, AppArmor: s.m.appArmor,
+		NoSeccomp: s.m.cfg.NoSeccomp,
 	})
 	return protocol.Container{
 		ID: f.ID, Spec: spec, LogPath: s.state.logPath(c.Name, f.Attempt), LogMaxSize: s.m.cfg.LogMaxSize,

@@ -24,7 +24,8 @@ const maxProfile = 1 << 20
 const DefaultAppArmor = "holt-default"
 
 // seccomp is the runtime's profile, unless the container or its pod says otherwise. folder has the Localhost ones.
-func seccomp(pod *corev1.Pod, sc *corev1.SecurityContext, caps []string, folder string) (*specs.LinuxSeccomp, error) {
+// If seccomp is unavailable, the default is no profile, as under a kubelet. A profile that was asked for is never dropped.
+func seccomp(pod *corev1.Pod, sc *corev1.SecurityContext, caps []string, folder string, unavailable error) (*specs.LinuxSeccomp, error) {
 	if privileged(sc) {
 		return nil, nil
 	}
@@ -36,6 +37,10 @@ func seccomp(pod *corev1.Pod, sc *corev1.SecurityContext, caps []string, folder 
 		asked = sc.SeccompProfile
 	}
 	switch {
+	case unavailable != nil && asked == nil:
+		return nil, nil
+	case unavailable != nil && asked.Type != corev1.SeccompProfileTypeUnconfined:
+		return nil, unavailable
 	case asked == nil || asked.Type == corev1.SeccompProfileTypeRuntimeDefault:
 		return profile.DefaultSeccomp(caps), nil
 	case asked.Type == corev1.SeccompProfileTypeUnconfined:

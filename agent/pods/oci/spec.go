@@ -35,6 +35,8 @@ type Container struct {
 	Capabilities uint64
 	// Profiles is the folder of the node's own seccomp profiles.
 	Profiles string
+	// NoSeccomp is the reason why the shim cannot filter system calls, or nil.
+	NoSeccomp error
 	// HugePages are the sizes that the node limits, as the kernel names them.
 	HugePages []string
 	AppArmor  AppArmor
@@ -48,7 +50,7 @@ func Spec(c Container) (*specs.Spec, error) {
 	}
 	sc := c.Container.SecurityContext
 	caps := capabilities(sc, c.Capabilities)
-	filter, err := seccomp(c.Pod, sc, caps, c.Profiles)
+	filter, err := seccomp(c.Pod, sc, caps, c.Profiles, c.NoSeccomp)
 	if err != nil {
 		return nil, err
 	}

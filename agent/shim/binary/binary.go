@@ -6,13 +6,14 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 )
 
-// name of the program in this folder, ignored by git.
-const name = "holt-shim"
+// Name of the program in this folder, ignored by git.
+const Name = "holt-shim"
 
 // mode of the program: a pod with users of its own executes it as one of them. The way to it is closed to all but root.
 const mode = 0o755
@@ -20,38 +21,45 @@ const mode = 0o755
 //go:embed all:*
 var folder embed.FS
 
-// ErrNotBuilt: this holt was compiled without a shim in it.
-var ErrNotBuilt = errors.New("this holt carries no shim; build it with: make build")
-
 // WriteOut writes the program into dir, which is made with mode 0700 if missing,
 // and returns its path. The name contains a hash of the content: the programs
 // of running shims are never written to, and an upgrade lies beside them.
 func WriteOut(dir string) (path string, err error) {
-	program, err := folder.ReadFile(name)
+	if err := Check(); errors.Is(err, ErrNotBuilt) {
+		return "", err
+	}
+	program, err := folder.Open(Name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", ErrNotBuilt
+		program, err = os.Open("/proc/self/exe")
 	}
 	if err != nil {
 		return "", err
 	}
-	return writeOut(dir, program)
+	defer program.Close()
+	return writeOut(dir, program.(io.ReadSeeker))
 }
 
-func writeOut(dir string, program []byte) (string, error) {
+func writeOut(dir string, program io.ReadSeeker) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	sum := sha256.Sum256(program)
-	path := filepath.Join(dir, name+"-"+hex.EncodeToString(sum[:8]))
+	sum, err := hash(program)
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, Name+"-"+hex.EncodeToString(sum[:8]))
 	if whole(path, sum) {
 		return path, nil
 	}
-	f, err := os.CreateTemp(dir, name+".new-")
+	if _, err := program.Seek(0, io.SeekStart); err != nil {
+		return "", err
+	}
+	f, err := os.CreateTemp(dir, Name+".new-")
 	if err != nil {
 		return "", err
 	}
 	defer os.Remove(f.Name()) // fails after the rename, as it should
-	_, err = f.Write(program)
+	_, err = io.Copy(f, program)
 	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return "", fmt.Errorf("write out the shim: %w", err)
 	}
@@ -67,6 +75,17 @@ func whole(path string, sum [sha256.Size]byte) bool {
 	if err != nil || info.Mode() != mode {
 		return false
 	}
-	program, err := os.ReadFile(path)
-	return err == nil && sha256.Sum256(program) == sum
+	program, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer program.Close()
+	got, err := hash(program)
+	return err == nil && got == sum
+}
+
+func hash(content io.Reader) ([sha256.Size]byte, error) {
+	h := sha256.New()
+	_, err := io.Copy(h, content)
+	return [sha256.Size]byte(h.Sum(nil)), err
 }

@@ -10,11 +10,11 @@ import (
 
 func TestWriteOutNamesByContentAndRepairs(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "bin")
-	first, err := writeOut(dir, []byte("one"))
+	first, err := writeOut(dir, strings.NewReader("one"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := writeOut(dir, []byte("two"))
+	second, err := writeOut(dir, strings.NewReader("two"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestWriteOutNamesByContentAndRepairs(t *testing.T) {
 	if before.Mode() != 0o755 {
 		t.Errorf("mode is %v, want 0755", before.Mode())
 	}
-	if _, err := writeOut(dir, []byte("one")); err != nil {
+	if _, err := writeOut(dir, strings.NewReader("one")); err != nil {
 		t.Fatal(err)
 	}
 	if after, _ := os.Stat(first); !os.SameFile(before, after) {
@@ -37,7 +37,7 @@ func TestWriteOutNamesByContentAndRepairs(t *testing.T) {
 	if err := os.WriteFile(first, []byte("on"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := writeOut(dir, []byte("one")); err != nil {
+	if _, err := writeOut(dir, strings.NewReader("one")); err != nil {
 		t.Fatal(err)
 	}
 	if got, _ := os.ReadFile(first); string(got) != "one" {

@@ -19,8 +19,8 @@ import (
 // PauseCommand is the argument by which the shim's binary becomes a pause, once it is secluded.
 const PauseCommand = "pause"
 
-// pauseName is what containers see it as.
-const pauseName = "holt-pause"
+// PauseName is what containers see it as.
+const PauseName = "holt-pause"
 
 // pause is the first process of the PID namespace that all containers of a pod share. It collects what they leave
 // behind, and the kernel ends them all with it.
@@ -35,7 +35,7 @@ type pause struct {
 // pinned in dir, or makes those of a pod with users of its own.
 func startPause(fork *thread, pod protocol.Pod, dir string) (*pause, error) {
 	cmd := exec.Command("/proc/self/exe", SecludeCommand, dir)
-	cmd.Args[0] = pauseName
+	cmd.Args[0] = PauseName
 	cmd.Env, cmd.Dir = []string{"GOMAXPROCS=1", "GOGC=off"}, "/"
 	cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL, Setsid: true, Cloneflags: unix.CLONE_NEWNS}
 	if pod.SharePID {

@@ -50,21 +50,25 @@ func seclude(dir string) error {
 	if err != nil {
 		return fmt.Errorf("open the shim's program: %w", err)
 	}
-	if err := leaveRoot(); err != nil {
+	libraries, err := sharedLibraries()
+	if err != nil {
+		return fmt.Errorf("find the shim's libraries: %w", err)
+	}
+	if err := leaveRoot(libraries); err != nil {
 		return fmt.Errorf("leave the machine's files: %w", err)
 	}
 	if err := dropRights(); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
-	return execFile(self, []string{pauseName, PauseCommand}, os.Environ())
+	return execFile(self, []string{PauseName, PauseCommand}, append(os.Environ(), "LD_LIBRARY_PATH="+librariesIn))
 }
 
-// leaveRoot leaves the process an empty root that nobody can write to. It has mounts of its own already.
-func leaveRoot() error {
+// leaveRoot leaves the process a read-only root with nothing but the libraries. It has mounts of its own already.
+func leaveRoot(libraries map[string]string) error {
 	if err := unix.Mount("", "/", "", unix.MS_PRIVATE|unix.MS_REC, ""); err != nil {
 		return err
 	}
-	if err := unix.Mount("tmpfs", rootsIn, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC|unix.MS_RDONLY, "size=4k"); err != nil {
+	if err := mountRoot(libraries); err != nil {
 		return err
 	}
 	if err := unix.Chdir(rootsIn); err != nil {
@@ -77,6 +81,20 @@ func leaveRoot() error {
 		return err
 	}
 	return unix.Chdir("/")
+}
+
+func mountRoot(libraries map[string]string) error {
+	const flags = unix.MS_NOSUID | unix.MS_NODEV
+	if len(libraries) == 0 {
+		return unix.Mount("tmpfs", rootsIn, "tmpfs", flags|unix.MS_NOEXEC|unix.MS_RDONLY, "size=4k")
+	}
+	if err := unix.Mount("tmpfs", rootsIn, "tmpfs", flags, "size=32m"); err != nil {
+		return err
+	}
+	if err := copyLibraries(rootsIn, libraries); err != nil {
+		return err
+	}
+	return unix.Mount("", rootsIn, "", flags|unix.MS_REMOUNT|unix.MS_RDONLY, "")
 }
 
 // dropRights leaves the thread, and what it executes, no capability and the system calls of an ordinary container.
@@ -95,6 +113,9 @@ func dropRights() error {
 	}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return err
+	}
+	if !seccomp.Enabled {
+		return nil
 	}
 	filter, err := specconv.SetupSeccomp(profile.DefaultSeccomp(nil))
 	if err == nil {

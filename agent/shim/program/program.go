@@ -1,0 +1,59 @@
+//go:build linux && cgo
+
+package program
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+
+	_ "github.com/opencontainers/cgroups/devices" // device rules need it
+	"github.com/opencontainers/runc/libcontainer"
+	_ "github.com/opencontainers/runc/libcontainer/nsenter" // enters namespaces before Go starts
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/agent/shim/supervisor"
+)
+
+// InitContainer takes over when libcontainer has started us as a container's first
+// process. The parent-death signal is set here, since it does not survive the
+// clones by which nsenter comes to this point. If the shim is dead already,
+// libcontainer finds its pipe closed and gives up.
+func InitContainer() {
+	if len(os.Args) != 2 || os.Args[1] != "init" {
+		return
+	}
+	debug.SetGCPercent(-1) // it lives for milliseconds
+	runtime.LockOSThread() // the thread that becomes the command
+	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
+		fmt.Fprintln(os.Stderr, "set parent-death signal:", err)
+		os.Exit(255)
+	}
+	libcontainer.Init()
+}
+
+// Main runs the command of os.Args and ends the process.
+func Main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	os.Exit(0)
+}
+
+func run(args []string) error {
+	switch {
+	case len(args) == 1 && args[0] == "serve":
+		return serve()
+	case len(args) == 2 && args[0] == supervisor.SecludeCommand:
+		return supervisor.Seclude(args[1])
+	case len(args) == 1 && args[0] == supervisor.PauseCommand:
+		supervisor.Pause()
+	case len(args) == 1 && args[0] == "version":
+		fmt.Println(protocol.Version)
+		return nil
+	}
+	return fmt.Errorf("usage: holt-shim serve (the holt agent starts it; it is of no use by hand)")
+}

@@ -1,0 +1,75 @@
+//go:build linux && cgo
+
+package supervisor
+
+import (
+	"debug/elf"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// librariesIn is the folder of shared libraries in the root of a pause.
+const librariesIn = "/lib"
+
+// sharedLibraries returns the files without which this program cannot start, by their path in an empty root.
+// A static shim needs no file. A holt from go install needs the loader, libc and perhaps libseccomp.
+func sharedLibraries() (map[string]string, error) {
+	self, err := elf.Open("/proc/self/exe")
+	if err != nil {
+		return nil, err
+	}
+	defer self.Close()
+	i := slices.IndexFunc(self.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP })
+	if i < 0 {
+		return nil, nil
+	}
+	interpreter, err := io.ReadAll(self.Progs[i].Open())
+	if err != nil {
+		return nil, err
+	}
+	loader := unix.ByteSliceToString(interpreter)
+	files := map[string]string{loader: loader}
+	mappings, err := os.ReadFile("/proc/self/maps")
+	for line := range strings.Lines(string(mappings)) {
+		if fields := strings.Fields(line); len(fields) == 6 && fields[1] == "r-xp" {
+			for _, name := range sonames(fields[5]) {
+				files[filepath.Join(librariesIn, name)] = fields[5]
+			}
+		}
+	}
+	return files, err
+}
+
+// sonames returns the names by which the loader looks for a library, and nothing for another file.
+func sonames(path string) []string {
+	library, err := elf.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer library.Close()
+	names, _ := library.DynString(elf.DT_SONAME)
+	return names
+}
+
+// copyLibraries copies, because a bind mount would give containers a way to the machine's own files.
+func copyLibraries(root string, files map[string]string) error {
+	for target, source := range files {
+		content, err := os.ReadFile(source)
+		if err != nil {
+			return err
+		}
+		target = filepath.Join(root, target)
+		if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(target, content, 0o555); err != nil {
+			return err
+		}
+	}
+	return nil
+}
