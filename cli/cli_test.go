@@ -25,6 +25,9 @@ func holt(args ...string) (string, error) {
 func TestHelp(t *testing.T) {
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
+		if c.DisableFlagParsing { // the process would become kubectl
+			return
+		}
 		args := append(strings.Fields(c.CommandPath())[1:], "--help")
 		out, err := holt(args...)
 		if err != nil || !strings.Contains(out, "Usage:") || c.Short == "" {

@@ -83,6 +83,9 @@ func unknownCommands(page string) []string {
 
 func unknownArguments(root *cobra.Command, args []string) []string {
 	cmd, rest, _ := root.Find(args) // an unknown command stays in rest
+	if cmd.DisableFlagParsing {     // the arguments are kubectl's
+		return nil
+	}
 	if cmd.HasSubCommands() && len(rest) > 0 && commandWord.MatchString(rest[0]) {
 		return []string{cmd.CommandPath() + " " + rest[0]}
 	}

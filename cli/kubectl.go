@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/internal/kubectl"
+)
+
+// kubectlVerbs are the commands of kubectl that are also commands of holt.
+const kubectlVerbs = "annotate apply cordon cp create delete describe diff drain edit events exec explain get label logs " +
+	"patch port-forward rollout run scale top uncordon wait"
+
+// addKubectl adds kubectl's commands, which the help lists after those that root has so far.
+func addKubectl(root *cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: "holt", Title: "Available Commands:"}, &cobra.Group{ID: "kubectl", Title: "Commands of kubectl:"})
+	root.SetHelpCommandGroupID("holt")
+	root.SetCompletionCommandGroupID("holt")
+	root.AddCommand(newKubectl("kubectl", "Run kubectl or its plug-ins, by default with this server's admin.kubeconfig"))
+	for _, cmd := range root.Commands() {
+		cmd.GroupID = "holt"
+	}
+	for verb := range strings.FieldsSeq(kubectlVerbs) {
+		root.AddCommand(newKubectl(verb, "Run kubectl "+verb, verb))
+	}
+}
+
+func newKubectl(name, short string, prefix ...string) *cobra.Command {
+	return &cobra.Command{
+		Use: name, Short: short, GroupID: "kubectl", DisableFlagParsing: true,
+		RunE: func(_ *cobra.Command, args []string) error {
+			return kubectl.Exec(slices.Concat(prefix, args), defaultKubeconfig())
+		},
+		// kubectl answers the shell itself. The first argument is cobra's request, with or without descriptions.
+		ValidArgsFunction: func(_ *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+			cobra.CompErrorln(kubectl.Exec(slices.Concat(os.Args[1:2], prefix, args, []string{word}), defaultKubeconfig()).Error())
+			return nil, cobra.ShellCompDirectiveError
+		},
+	}
+}
+
+// runAsKubectl serves a link named kubectl. Under that name the user's own kubeconfig comes first, as with any kubectl.
+func runAsKubectl(args []string) error {
+	return kubectl.Exec(args, filepath.Join("/", os.Getenv("HOME"), ".kube/config"), defaultKubeconfig())
+}

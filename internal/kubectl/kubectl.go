@@ -1,0 +1,89 @@
+package kubectl
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+)
+
+// RootCache holds the files of root, where holt reset finds them. Other users have theirs in their cache folder.
+const RootCache = "/var/cache/holt"
+
+// Exec becomes kubectl, and returns only an error. Without KUBECONFIG, kubectl gets the first readable file of kubeconfigs.
+func Exec(args []string, kubeconfigs ...string) error {
+	program, err := find()
+	if err != nil {
+		return err
+	}
+	// Plug-ins start kubectl by its name.
+	env := map[string]string{"PATH": filepath.Dir(program)}
+	if path := os.Getenv("PATH"); path != "" {
+		env["PATH"] = path + ":" + env["PATH"]
+	}
+	if file := firstReadable(kubeconfigs); file != "" && os.Getenv("KUBECONFIG") == "" {
+		env["KUBECONFIG"] = file
+		if os.Geteuid() == 0 && os.Getenv("KUBECACHEDIR") == "" {
+			env["KUBECACHEDIR"] = filepath.Join(RootCache, "discovery")
+		}
+	}
+	for name, value := range env {
+		if err := os.Setenv(name, value); err != nil {
+			return err
+		}
+	}
+	err = syscall.Exec(program, append([]string{"kubectl"}, args...), os.Environ())
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("start %s: %w; mount its folder without noexec", program, err)
+	}
+	return fmt.Errorf("start %s: %w; remove that file and try again", program, err)
+}
+
+func firstReadable(files []string) string {
+	for _, name := range files {
+		if f, err := os.Open(name); err == nil {
+			f.Close()
+			return name
+		}
+	}
+	return ""
+}
+
+func find() (string, error) {
+	if !Embedded() {
+		return onPath()
+	}
+	cache := RootCache
+	if os.Geteuid() != 0 {
+		own, err := os.UserCacheDir()
+		if err != nil {
+			return "", fmt.Errorf("kubectl needs a cache folder: %w", err)
+		}
+		cache = filepath.Join(own, "holt")
+	}
+	program, err := unpack(folder, cache)
+	if err != nil {
+		return "", fmt.Errorf("unpack kubectl: %w; it needs 70 MB in %s", err, cache)
+	}
+	return program, nil
+}
+
+// onPath skips links to holt, which would start this search again.
+func onPath() (string, error) {
+	self, _ := os.Stat("/proc/self/exe")
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		program, err := exec.LookPath(filepath.Join(dir, "kubectl"))
+		if err != nil || !filepath.IsAbs(dir) {
+			continue
+		}
+		target, _ := filepath.EvalSymlinks(program)
+		if info, _ := os.Stat(program); !os.SameFile(self, info) && filepath.Base(target) != "holt" {
+			return program, nil
+		}
+	}
+	return "", errors.New("this holt carries no kubectl, and PATH has no kubectl either; install Holt from its archive or " +
+		"package, or get kubectl: https://kubernetes.io/docs/tasks/tools/")
+}

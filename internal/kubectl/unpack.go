@@ -1,0 +1,73 @@
+package kubectl
+
+import (
+	"embed"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sys/unix"
+)
+
+// The pattern matches kubectl.go too, so the package compiles without the program.
+//
+//go:embed kubectl.*
+var folder embed.FS
+
+// Embedded reports whether this holt carries kubectl.
+func Embedded() bool { return packedName(folder) != "" }
+
+func packedName(files fs.FS) string {
+	if names, _ := fs.Glob(files, "kubectl.*.zst"); len(names) > 0 {
+		return names[0]
+	}
+	return ""
+}
+
+// unpack returns the path of the program in the cache. A file with that path is always complete.
+func unpack(files fs.FS, cache string) (string, error) {
+	name := packedName(files)
+	dir := filepath.Join(cache, strings.TrimSuffix(name, ".zst"))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	lock, err := os.Open(dir)
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+		return "", err
+	}
+	program := filepath.Join(dir, "kubectl")
+	if _, err := os.Stat(program); err == nil {
+		return program, nil
+	}
+	defer os.Remove(program + ".new")
+	if err := decompress(files, name, program+".new"); err != nil {
+		return "", err
+	}
+	return program, os.Rename(program+".new", program)
+}
+
+func decompress(files fs.FS, name, target string) error {
+	packed, err := files.Open(name)
+	if err != nil {
+		return err
+	}
+	defer packed.Close()
+	content, err := zstd.NewReader(packed)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	f, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o700)
+	if err != nil {
+		return err
+	}
+	_, err = content.WriteTo(f)
+	return errors.Join(err, f.Sync(), f.Close())
+}
