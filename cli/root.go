@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,10 @@ import (
 
 // Main runs the command that args name and returns the process's exit code: 0, or 1 with the error on stderr.
 func Main(args []string) int {
+	if filepath.Base(os.Args[0]) == "kubectl" {
+		fmt.Fprintf(os.Stderr, "holt: %v\n", runAsKubectl(args))
+		return 1
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	root := newRoot()
@@ -34,5 +39,7 @@ func newRoot() *cobra.Command {
 	root.AddCommand(newUp(), newDown(), newHosts(), newHost(), newServer(), newAgent(), newToken(), newKubeconfig(), newMember(), newKeys(),
 		newSnapshot(), newImage(), newGateway(), newStatus(), newWhy(), newPlan(), newVersion())
 	root.AddCommand(newUpgrade())
+	root.AddCommand(newInstall())
+	addKubectl(root)
 	return root
 }

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/holt-project/holt/agent/shim/binary"
+	"github.com/holt-project/holt/internal/install"
+	"github.com/holt-project/holt/internal/kubectl"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+func newInstall() *cobra.Command {
+	var tokenFile string
+	var skipCheck bool
+	i := install.Installer{Program: "/proc/self/exe", Settings: map[string]any{}}
+	cmd := &cobra.Command{
+		Use:   "install",
+		Short: "Install or upgrade Holt on this machine, as a systemd service",
+		Long: `Install or upgrade Holt on this machine, as a systemd service.
+
+Without --join a fresh machine starts a cluster and runs pods. With --join the token decides whether the machine
+becomes a server with an agent, or only an agent. An installed machine keeps its configuration and its containers.
+
+All other flags of holt server or holt agent are accepted too, and saved in /etc/holt. Give them absolute paths.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if os.Geteuid() != 0 {
+				return errors.New("installing needs root: run it with sudo")
+			}
+			if i.Token, err = installToken(tokenFile); err != nil {
+				return err
+			}
+			_, missing := exec.LookPath("kubectl")
+			i.Out, i.LinkKubectl = cmd.OutOrStdout(), missing != nil && kubectl.Embedded()
+			i.Check = func(services []install.Service) error { return checkInstall(cmd, services, skipCheck) }
+			i.Command = func(ctx context.Context, name string, args ...string) ([]byte, error) {
+				return exec.CommandContext(ctx, name, args...).CombinedOutput()
+			}
+			services, err := i.Run(cmd.Context())
+			if err != nil {
+				return err
+			}
+			next := "Try: holt get nodes"
+			if services[0].Role == pki.RoleAgent {
+				next = "On a server, try: holt get nodes"
+			}
+			_, err = fmt.Fprintf(i.Out, "Holt %s runs. %s\n", version, next)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&tokenFile, "token-file", "", "file that holds the join token (default: the variable HOLT_TOKEN)")
+	cmd.Flags().BoolVar(&skipCheck, "skip-check", false, "install without running holt check")
+	addSettings(cmd.Flags(), i.Settings)
+	return cmd
+}
+
+// addSettings adds the flags of server and agent. Their values go into settings, as a configuration file has them.
+func addSettings(flags *pflag.FlagSet, settings map[string]any) {
+	add := func(f *pflag.Flag) {
+		if f.Name == "token" || f.Name == "config" || flags.Lookup(f.Name) != nil {
+			return
+		}
+		flags.Func(f.Name, f.Usage, func(value string) error {
+			kind := f.Value.Type()
+			if earlier, ok := settings[f.Name].(string); ok && (strings.HasSuffix(kind, "Slice") || kind == "stringToString") {
+				value = earlier + "," + value
+			}
+			err := f.Value.Set(value)
+			settings[f.Name] = value
+			if kind == "bool" {
+				settings[f.Name] = f.Value.String() == "true"
+			}
+			return err
+		})
+		added := flags.Lookup(f.Name)
+		added.NoOptDefVal, added.Hidden = f.NoOptDefVal, f.Name != "join" && f.Name != "virtual-ip"
+	}
+	newServer().Flags().VisitAll(add)
+	newAgent().Flags().VisitAll(add)
+}
+
+func installToken(file string) (string, error) {
+	if file == "" {
+		return os.Getenv("HOLT_TOKEN"), nil
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return "", fmt.Errorf("--token-file: %w: copy it from the data folder of a server", err)
+	}
+	defer f.Close()
+	token, err := io.ReadAll(io.LimitReader(f, 4096))
+	if err == nil && len(token) == 0 {
+		err = fmt.Errorf("--token-file: %s is empty: copy it from the data folder of a server", file)
+	}
+	return string(token), err
+}
+
+// checkInstall refuses services that this holt or this machine cannot run.
+func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bool) error {
+	for _, s := range services {
+		role, hint := newAgent(), "see holt agent --help"
+		if s.Role == pki.RoleServer {
+			role, hint = newServer(), "the settings of its agent go into the file of --agent-config"
+		}
+		for key := range s.Config {
+			if role.Flag(key) == nil {
+				return fmt.Errorf("%q is not a setting of holt %s; %s", key, s.Role, hint)
+			}
+		}
+	}
+	if err := binary.Check(); err != nil && slices.ContainsFunc(services, install.Service.RunsPods) {
+		if errors.Is(err, binary.ErrNotBuilt) {
+			return err
+		}
+		cmd.PrintErrln("warning:", err)
+	}
+	if skipMachine {
+		return nil
+	}
+	check := newRoot()
+	check.SetArgs([]string{"check"})
+	if err := check.ExecuteContext(cmd.Context()); err != nil {
+		return fmt.Errorf("%w; nothing was installed, and --skip-check installs anyway", err)
+	}
+	return nil
+}

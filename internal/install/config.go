@@ -1,0 +1,159 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+const tokenFile = "/etc/holt/token"
+
+func configFile(role string) string { return "/etc/holt/" + role + ".yaml" }
+
+// Service is one unit of the machine.
+type Service struct {
+	Role string
+	// Config has the keys of the unit's configuration file.
+	Config map[string]any
+}
+
+// RunsPods reports whether the service has an agent.
+func (s Service) RunsPods() bool {
+	return s.Role == pki.RoleAgent || fmt.Sprint(s.Config["agent"]) == "true"
+}
+
+func (s Service) unit() string { return "holt@" + s.Role }
+
+// cluster returns the fingerprint of the cluster that the service belongs to, or nothing.
+func (s Service) cluster(root string) string {
+	dir, ok := s.Config["data-dir"].(string)
+	if !ok {
+		dir = "/var/lib/holt/" + s.Role
+	}
+	id, _ := pki.LoadIdentity(root + dir + "/tls")
+	fingerprint, _ := pki.Fingerprint(id.AuthorityPEM)
+	return fingerprint
+}
+
+// configured returns the services that have a configuration file, the server first. Beside a unit in use, a disabled
+// unit is left out.
+func (i *Installer) configured(ctx context.Context) ([]Service, error) {
+	var all, inUse []Service
+	for _, role := range []string{pki.RoleServer, pki.RoleAgent} {
+		content, err := os.ReadFile(i.Root + configFile(role))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		s := Service{Role: role}
+		if err == nil {
+			err = yaml.UnmarshalStrict(content, &s.Config)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", configFile(role), err)
+		}
+		if !slices.ContainsFunc(all, Service.RunsPods) { // otherwise agent.yaml is the server's --agent-config
+			all = append(all, s)
+		}
+		if i.systemctl(ctx, "is-enabled", s.unit()) == nil || i.systemctl(ctx, "is-active", s.unit()) == nil {
+			inUse = append(inUse, s)
+		}
+	}
+	if len(inUse) > 0 {
+		return inUse, nil
+	}
+	return all, nil
+}
+
+// plan returns the services to run, and the configuration files to write. The settings go to the service of the token's
+// role, or to the first service.
+func (i *Installer) plan(ctx context.Context) (services []Service, writes []file, err error) {
+	if services, err = i.configured(ctx); err != nil {
+		return nil, nil, err
+	}
+	config := map[string]any{}
+	token := pki.Token{Role: pki.RoleServer}
+	if i.Token != "" {
+		if token, err = pki.ParseToken(plainASCII(i.Token)); err != nil {
+			return nil, nil, err
+		}
+	} else if len(services) > 0 {
+		token.Role = services[0].Role
+	}
+	if len(services) == 0 {
+		for _, role := range []string{pki.RoleServer, pki.RoleAgent} {
+			if (Service{Role: role}).cluster(i.Root) != "" {
+				return nil, nil, fmt.Errorf("holt %s has run here without a unit; stop it and write its flags into %s, "+
+					"or remove its data with: holt reset", role, configFile(role))
+			}
+		}
+		services = []Service{{Role: token.Role}}
+		if token.Role == pki.RoleServer {
+			config["agent"] = true
+		}
+	}
+	at := slices.IndexFunc(services, func(s Service) bool { return s.Role == token.Role })
+	if at < 0 {
+		return nil, nil, fmt.Errorf("the token has the role %s, but this machine has the role %s; use another token, or first run: holt reset",
+			token.Role, services[0].Role)
+	}
+	s := &services[at]
+	maps.Copy(config, s.Config)
+	maps.Copy(config, i.Settings)
+	if i.Token != "" {
+		delete(config, "token")
+		config["token-file"] = tokenFile
+		writes = append(writes, file{path: tokenFile, content: []byte(token.String() + "\n"), mode: 0o600})
+	}
+	if err := i.checkJoin(*s, config, token); err != nil {
+		return nil, nil, err
+	}
+	if len(config) > 0 && !reflect.DeepEqual(config, s.Config) {
+		content, err := yaml.Marshal(config)
+		if err != nil {
+			return nil, nil, err
+		}
+		writes = append(writes, file{path: configFile(s.Role), content: content, mode: 0o600, keepOld: true})
+	}
+	s.Config = config
+	return services, writes, nil
+}
+
+// checkJoin refuses a new configuration with which the service would not enter the cluster that the user means.
+func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token) error {
+	if servers, ok := i.Settings["join"].(string); ok {
+		for server := range strings.SplitSeq(servers, ",") {
+			if _, err := join.URL(server); err != nil {
+				return fmt.Errorf("--join: %w", err)
+			}
+		}
+		if config["token-file"] == nil && config["token"] == nil {
+			return errors.New("--join needs --token-file: copy server-token or agent-token from /var/lib/holt/server of the first machine")
+		}
+	}
+	if i.Token == "" {
+		return nil
+	}
+	if config["join"] == nil {
+		return errors.New("a token needs --join https://HOST:6443")
+	}
+	if own := s.cluster(i.Root); own != "" && own != token.Fingerprint {
+		return errors.New("this machine belongs to another cluster than the token; to leave that cluster, run: holt reset")
+	}
+	return nil
+}
+
+// plainASCII undoes what an editor may do to ASCII text: a byte order mark, and UTF-16 in either byte order.
+func plainASCII(text string) string {
+	return strings.NewReplacer("\xef\xbb\xbf", "", "\xff", "", "\xfe", "", "\x00", "").Replace(text)
+}

@@ -1,0 +1,124 @@
+package install
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/holt-project/holt/internal/datadir"
+)
+
+// Record lists the installed paths, one a line, in the order of their creation. Folders end with a slash.
+const Record = "/etc/holt/installed"
+
+// files writes below a root, and keeps the record.
+type files struct {
+	root     string
+	recorded []string
+	changed  bool
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+func openFiles(root string) (*files, error) {
+	content, err := os.ReadFile(root + Record)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	f := &files{root: root, recorded: strings.Fields(string(content))}
+	if dir := filepath.Dir(Record); !exists(root + dir) {
+		if err := makeFolder(root + dir); err != nil {
+			return nil, err
+		}
+		f.recorded = append(f.recorded, dir+"/")
+	}
+	return f, f.record(Record)
+}
+
+func makeFolder(path string) error {
+	if err := os.Mkdir(path, 0o755); err != nil {
+		return err
+	}
+	return os.Chmod(path, 0o755) // whatever the umask is
+}
+
+// record creates the missing folders above a path, and adds them and the path to the record.
+func (f *files) record(path string) error {
+	if dir := filepath.Dir(filepath.Clean(path)); !exists(f.root + dir) {
+		if err := f.record(dir + "/"); err != nil {
+			return err
+		}
+		if err := makeFolder(f.root + dir); err != nil {
+			return err
+		}
+	}
+	if slices.Contains(f.recorded, path) {
+		return nil
+	}
+	f.recorded = append(f.recorded, path)
+	return replace(f.root+Record, []byte(strings.Join(f.recorded, "\n")+"\n"), 0o644)
+}
+
+// file is a file to install.
+type file struct {
+	path    string
+	content []byte
+	mode    fs.FileMode
+	// keepOld saves other content as PATH.old, because the administrator may have edited it.
+	keepOld bool
+}
+
+func (f *files) write(w file) error {
+	if err := f.record(w.path); err != nil {
+		return err
+	}
+	old, err := os.ReadFile(f.root + w.path)
+	if err == nil && bytes.Equal(old, w.content) {
+		return os.Chmod(f.root+w.path, w.mode)
+	}
+	if err == nil && w.keepOld {
+		if err := f.write(file{path: w.path + ".old", content: old, mode: 0o600}); err != nil {
+			return err
+		}
+	}
+	f.changed = true
+	return replace(f.root+w.path, w.content, w.mode)
+}
+
+func (f *files) link(target, path string) error {
+	if exists(f.root+path) && !slices.Contains(f.recorded, path) {
+		return nil
+	}
+	if err := f.record(path); err != nil {
+		return err
+	}
+	if _, err := os.Stat(f.root + path); err == nil {
+		return nil
+	}
+	_ = os.Remove(f.root + path) // a link to a holt that is gone
+	return os.Symlink(target, f.root+path)
+}
+
+// replace sets the mode before the rename, so systemd never finds a holt that it cannot start.
+func replace(path string, content []byte, mode fs.FileMode) error {
+	f, err := os.OpenFile(path+".installing", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.Write(content)
+	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	return datadir.Sync(filepath.Dir(path))
+}

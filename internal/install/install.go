@@ -1,0 +1,159 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/packaging"
+)
+
+const (
+	localProgram    = "/usr/local/bin/holt"
+	localUnit       = "/etc/systemd/system/holt@.service"
+	packagedProgram = "/usr/bin/holt"
+	packagedUnit    = "/usr/lib/systemd/system/holt@.service"
+	completionsIn   = "/usr/local/share/bash-completion/completions/"
+)
+
+// Installer is one request to install.
+type Installer struct {
+	// Root stands before every path of the machine. It is empty outside of tests.
+	Root string
+	// Program is the holt to install.
+	Program string
+	// Token is the join token, which also decides the role. Without it, a fresh machine starts a cluster.
+	Token string
+	// Settings are keys to set in the configuration file.
+	Settings map[string]any
+	// LinkKubectl adds the command kubectl, as a link to holt.
+	LinkKubectl bool
+	// Check may refuse the services before anything is written.
+	Check func([]Service) error
+	// Command runs systemctl or journalctl, and returns all of its output.
+	Command func(ctx context.Context, name string, args ...string) ([]byte, error)
+	Out     io.Writer
+}
+
+// Run returns the machine's services when they are ready.
+func (i *Installer) Run(ctx context.Context) ([]Service, error) {
+	lock, err := os.Open(i.Root + "/run/systemd/system")
+	if err != nil {
+		return nil, errors.New("systemd does not run on this machine; have your init system start: holt server --agent")
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return nil, fmt.Errorf("another holt install runs; wait for its end: %w", err)
+	}
+	services, configs, err := i.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	program, writes, err := i.programFiles()
+	if err != nil {
+		return nil, err
+	}
+	if err := i.Check(services); err != nil {
+		return nil, err
+	}
+	changed, err := i.write(program, append(writes, configs...))
+	if err != nil {
+		return nil, fmt.Errorf("%w; correct that and repeat the command", err)
+	}
+	if err := i.systemctl(ctx, "daemon-reload"); err != nil {
+		return nil, err
+	}
+	_ = i.systemctl(ctx, "kill", "--signal=HUP", "systemd-logind") // it may not run
+	for _, s := range services {
+		if err := i.start(ctx, s.unit(), changed || !i.runs(ctx, s.unit(), program)); err != nil {
+			return nil, err
+		}
+	}
+	return services, nil
+}
+
+// programFiles returns the path that the unit starts, and the files that no package has brought.
+func (i *Installer) programFiles() (string, []file, error) {
+	if exists(i.Root+packagedUnit) && exists(i.Root+packagedProgram) {
+		if exists(i.Root+localProgram) || exists(i.Root+localUnit) {
+			return "", nil, fmt.Errorf("an earlier installation hides the package's files; run: rm -f %s %s && %s install",
+				localProgram, localUnit, packagedProgram)
+		}
+		if !sameFile(i.Program, i.Root+packagedProgram) {
+			return "", nil, fmt.Errorf("this machine has Holt from a package; install the new .deb or .rpm, then run: %s install", packagedProgram)
+		}
+		return packagedProgram, nil, nil
+	}
+	content, err := os.ReadFile(i.Program)
+	return localProgram, []file{
+		{path: localProgram, content: content, mode: 0o755},
+		{path: localUnit, content: []byte(packaging.Unit), mode: 0o644, keepOld: true},
+		{path: "/etc/systemd/logind.conf.d/holt.conf", content: []byte(packaging.Logind), mode: 0o644, keepOld: true},
+		{path: "/etc/systemd/networkd.conf.d/holt.conf", content: []byte(packaging.Networkd), mode: 0o644, keepOld: true},
+	}, err
+}
+
+// write reports whether a file of the services has changed.
+func (i *Installer) write(program string, writes []file) (changed bool, err error) {
+	f, err := openFiles(i.Root)
+	if err != nil {
+		return false, err
+	}
+	for _, w := range writes {
+		if err := f.write(w); err != nil {
+			return false, err
+		}
+	}
+	changed = f.changed
+	commands := []string{"holt"}
+	if i.LinkKubectl {
+		commands = append(commands, "kubectl")
+		err = f.link(program, "/usr/local/bin/kubectl")
+	}
+	for _, name := range commands {
+		if path := completionsIn + name; err == nil && !exists(i.Root+path) {
+			err = f.write(file{path: path, content: []byte("source <(" + name + " completion bash)\n"), mode: 0o644})
+		}
+	}
+	return changed, err
+}
+
+func (i *Installer) start(ctx context.Context, unit string, restart bool) error {
+	if err := i.systemctl(ctx, "enable", unit); err != nil {
+		return err
+	}
+	verb := "start" // waits for a unit that is not ready yet
+	if restart {
+		verb = "restart"
+	}
+	_, _ = fmt.Fprintf(i.Out, "Waiting for %[1]s. Its log: journalctl -fu %[1]s\n", unit)
+	if err := i.systemctl(ctx, verb, unit); err != nil {
+		log, _ := i.Command(ctx, "journalctl", "--unit", unit, "--lines=15", "--output=cat", "--no-pager")
+		return fmt.Errorf("%w\n%s\nsystemd keeps trying; repeat the command with corrected flags, or remove Holt with: holt reset", err, log)
+	}
+	return nil
+}
+
+// runs reports whether the unit's process is the program. After the upgrade of a package it is the previous file.
+func (i *Installer) runs(ctx context.Context, unit, program string) bool {
+	pid, err := i.Command(ctx, "systemctl", "show", "--property=MainPID", "--value", unit)
+	return err == nil && sameFile(i.Root+"/proc/"+strings.TrimSpace(string(pid))+"/exe", i.Root+program)
+}
+
+func (i *Installer) systemctl(ctx context.Context, args ...string) error {
+	if out, err := i.Command(ctx, "systemctl", args...); err != nil {
+		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
+	}
+	return nil
+}
+
+func sameFile(a, b string) bool {
+	first, _ := os.Stat(a)
+	second, _ := os.Stat(b)
+	return os.SameFile(first, second)
+}

@@ -1,0 +1,4 @@
+// Package packaging embeds Holt's files for systemd, so that holt install needs nothing but the binary.
+//
+// dist.sh builds a release with the module in tools. install.sh is the entry of the release's archive.
+package packaging

@@ -1,0 +1,15 @@
+package packaging
+
+import _ "embed"
+
+var (
+	// Unit is holt@.service.
+	//go:embed systemd/holt@.service
+	Unit string
+	// Logind gives pods time at a shutdown.
+	//go:embed logind/holt.conf
+	Logind string
+	// Networkd keeps systemd-networkd away from Holt's routes.
+	//go:embed networkd/holt.conf
+	Networkd string
+)
