@@ -27,6 +27,7 @@ HOURS       ?= 50
 BENCH       ?=
 TORTURE     ?= 10m
 MACHINES    ?= 1
+ARCHES      ?= amd64 arm64
 KILLS       ?= 50
 FOCUS       ?=
 LIST        ?=
@@ -52,6 +53,7 @@ SUITE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/holt/conformance-$(KUBERNETES)
 
 help:
 	@echo 'build             bin/holt, with the shim inside'
+	@echo 'dist              bin/dist: an archive, a .deb and an .rpm for each of ARCHES ($(ARCHES))'
 	@echo 'images            bin/images/*.tar, the images that the example and the tests run'
 	@echo 'kubectl           bin/kubectl $(KUBERNETES)'
 	@echo 'helm              bin/helm, for the tests'
@@ -64,6 +66,7 @@ help:
 	@echo 'unit              the tests of all packages, under the race detector'
 	@echo 'e2e               clusters of several hosts on this machine'
 	@echo 'vm                Holt in a virtual machine with systemd and cgroup v2; MACHINES=3 for a cluster'
+	@echo 'vm-install        each way to install, upgrade and remove Holt, in a virtual machine'
 	@echo 'bench             a table of the figures that matter'
 	@echo 'bench-peers       the same work for Holt and for kube-apiserver $(KUBERNETES) with etcd; BENCH=-quick is a short one'
 	@echo 'figures           write the results of the benchmarks and of conformance into the README and docs/'
@@ -117,6 +120,14 @@ NUMBERS = $(subst ., ,$(KUBERNETES:v%=%))
 
 kubectl:
 	cd e2e/kubectl && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o ../../bin/kubectl .
+
+CROSS_amd64 := gcc-x86-64-linux-gnu libc6-dev-amd64-cross
+CROSS_arm64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+
+.PHONY: dist vm-install
+dist: build-packages
+	$(call install,zstd $(foreach arch,$(filter-out $(shell go env GOHOSTARCH),$(ARCHES)),$(CROSS_$(arch))))
+	VERSION='$(VERSION)' SHIM_TAGS='$(SHIM_TAGS)' KUBECTL_LDFLAGS='-s -w$(KUBERNETES_VERSION)' packaging/dist.sh $(ARCHES)
 
 helm:
 	cd e2e/helm && go build -ldflags '-s -w' -o ../../bin/helm helm.sh/helm/v4/cmd/helm
@@ -200,6 +211,13 @@ e2e: build released images kubectl helm operator test-packages
 vm: build images kubectl test-packages
 	$(call install,qemu-system-x86 mmdebstrap openssh-client curl)
 	e2e/vm/run.sh $(MACHINES)
+	$(if $(filter 1,$(MACHINES)),$(MAKE) vm-install)
+
+vm-install: released images kubectl test-packages
+	$(call install,qemu-system-x86 mmdebstrap openssh-client curl)
+	$(MAKE) dist ARCHES=amd64
+	e2e/vm/goinstall.sh
+	e2e/vm/run.sh install
 
 # runc is what pods are compared with.
 bench: build images kubectl

@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# dist.sh ARCH... builds the release into bin/dist. `make dist` calls it, and sets VERSION, SHIM_TAGS and KUBECTL_LDFLAGS.
+set -euo pipefail
+cd "$(dirname "$(realpath "$0")")/.."
+export LC_ALL=C GOOS=linux GOAMD64=v1 GOARM64=v8.0
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+export SOURCE_DATE_EPOCH
+declare -A triplets=([amd64]=x86_64-linux-gnu [arm64]=aarch64-linux-gnu)
+for arch in "${@:-none}"; do
+	[ -n "${triplets[$arch]:-}" ] || { echo "make dist: ARCHES has \"$arch\"; use amd64, arm64 or both" >&2; exit 2; }
+done
+out=$PWD/bin/dist
+work=$PWD/bin/dist-work # kept, because go does not link a program again that is up to date
+
+# foreign_seccomp ARCH FOLDER unpacks libseccomp of another architecture, without adding that architecture to dpkg.
+foreign_seccomp() (
+	mkdir -p "$2/lists/partial"
+	cd "$2"
+	apt=(apt-get -qq -o "APT::Architecture=$1" -o "APT::Architectures=$1" -o "Dir::State::Lists=$2/lists"
+		-o Dir::State::status=/dev/null -o "Dir::Cache=$2/lists")
+	"${apt[@]}" update
+	"${apt[@]}" download libseccomp-dev
+	dpkg-deb -x libseccomp-dev_*.deb .
+	dpkg-deb -f libseccomp-dev_*.deb Version >version
+	rm -r lists libseccomp-dev_*.deb
+)
+
+build() (
+	arch=$1 dir=$work/$1
+	mkdir -p "$dir"
+	export GOARCH=$arch
+	if [ "$arch" = "$(go env GOHOSTARCH)" ]; then
+		libc=libc6-dev seccomp=$(dpkg-query -W -f '${Version}' "libseccomp-dev:$arch")
+	else
+		sysroot=${XDG_CACHE_HOME:-$HOME/.cache}/holt/libseccomp-$arch-$(pkg-config --modversion libseccomp)
+		[ -s "$sysroot/version" ] || foreign_seccomp "$arch" "$sysroot"
+		libc=libc6-dev-$arch-cross seccomp=$(<"$sysroot/version")
+		export CC=${triplets[$arch]}-gcc PKG_CONFIG_SYSROOT_DIR=$sysroot PKG_CONFIG_LIBDIR=$sysroot/usr/lib/${triplets[$arch]}/pkgconfig
+	fi
+	# The build ID of a program with cgo would depend on the compiler's folders.
+	CGO_ENABLED=1 go build -tags "$SHIM_TAGS" -ldflags '-s -w -buildid= -extldflags -static' -o "$dir/holt-shim" ./agent/shim
+	go -C e2e/kubectl build -ldflags "$KUBECTL_LDFLAGS" -o "$dir/kubectl" .
+	packed=kubectl.$(sha256sum <"$dir/kubectl" | cut -c-16).zst
+	zstd -q -f -12 --single-thread -o "$dir/kubectl.zst" "$dir/kubectl"
+	# The overlay embeds both programs without a change to the checkout.
+	printf '{"Replace": {"agent/shim/binary/holt-shim": "%s", "internal/kubectl/%s": "%s"}}' \
+		"$dir/holt-shim" "$packed" "$dir/kubectl.zst" >"$dir/overlay.json"
+	go build -overlay "$dir/overlay.json" -ldflags "-s -w -X github.com/holt-project/holt/cli.version=$VERSION" -o "$dir/holt" .
+	"$work/tools" -version "$VERSION" -arch "$arch" -programs "$dir" -out "$out" -goroot "$(go env GOROOT)" \
+		-modules "$(go env GOMODCACHE)" -glibc "$(dpkg-query -W -f '${Version}\n' "$libc" | sed -n 1p)" -libseccomp "$seccomp"
+)
+
+rm -rf "$out"
+mkdir -p "$out"
+go -C packaging/tools build -ldflags '-s -w' -o "$work/tools" .
+for arch; do build "$arch"; done
+cd "$out"
+sha256sum holt* | tee SHA256SUMS

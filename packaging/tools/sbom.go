@@ -1,0 +1,112 @@
+package main
+
+import (
+	"debug/buildinfo"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const holtModule = "github.com/holt-project/holt"
+
+// component is an entry of a CycloneDX document.
+type component struct {
+	Type    string `json:"type"`
+	Name    string `json:"name"`
+	Version string `json:"version"`
+	PURL    string `json:"purl"`
+	// licences are files below dir.
+	dir      string
+	licences []string
+}
+
+func library(kind, name, version, dir string, licences ...string) component {
+	return component{"library", name, version, "pkg:" + kind + "/" + name + "@" + url.QueryEscape(version), dir, licences}
+}
+
+// documents returns the licences and the SBOM.
+func (r *release) documents() (tree, error) {
+	components, err := r.components()
+	if err != nil {
+		return nil, err
+	}
+	text := []byte("Holt contains the following software. The source of a Go module is available with go mod download NAME@VERSION.\n" +
+		"glibc and libseccomp are Debian's builds, linked statically; their source is at https://snapshot.debian.org.\n" +
+		"To link other versions of them, run make build in Holt's source: https://" + holtModule + "\n")
+	for _, c := range components {
+		if len(c.licences) == 0 {
+			return nil, fmt.Errorf("%s has no licence file in %s; do not link that module", c.Name, c.dir)
+		}
+		for _, name := range c.licences {
+			content, err := os.ReadFile(filepath.Join(c.dir, name))
+			if err != nil {
+				return nil, err
+			}
+			text = fmt.Appendf(text, "\n======== %s %s: %s\n\n%s", c.Name, c.Version, name, content)
+		}
+	}
+	holt := library("golang", holtModule, r.version, "")
+	holt.Type = "application"
+	sbom, err := json.MarshalIndent(map[string]any{
+		"bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
+		"metadata": map[string]any{"timestamp": r.date, "component": holt}, "components": components,
+	}, "", "  ")
+	if err != nil {
+		return nil, err
+	}
+	out := tree{"THIRD-PARTY-LICENSES": text, "sbom.cdx.json": append(sbom, '\n')}
+	return out, out.read(map[string]string{"LICENSE": "LICENSE"})
+}
+
+var (
+	capital     = regexp.MustCompile(`[A-Z]`)
+	licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([-._]|$)`)
+)
+
+// components reads from the three programs which modules the linker has put into them.
+func (r *release) components() ([]component, error) {
+	all := map[string]component{
+		"glibc":      library("deb/debian", "glibc", r.glibc, "/usr/share", "doc/libc6-dev/copyright", "common-licenses/LGPL-2.1"),
+		"libseccomp": library("deb/debian", "libseccomp", r.libseccomp, "/usr/share", "doc/libseccomp-dev/copyright"),
+	}
+	for _, program := range []string{"holt", "holt-shim", "kubectl"} {
+		build, err := buildinfo.ReadFile(filepath.Join(r.programs, program))
+		if err != nil {
+			return nil, err
+		}
+		all["stdlib"] = library("golang", "stdlib", strings.TrimPrefix(build.GoVersion, "go"), r.goroot, "LICENSE")
+		for _, m := range build.Deps {
+			id := m.Path + "@" + m.Version
+			dir := filepath.Join(r.modules, strings.ToLower(capital.ReplaceAllString(id, "!$0")))
+			licences, err := licencesIn(dir)
+			if err != nil {
+				return nil, err
+			}
+			all[id] = library("golang", m.Path, m.Version, dir, licences...)
+		}
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b component) int { return strings.Compare(a.PURL, b.PURL) }), nil
+}
+
+// licencesIn also looks into the module's folders, where copied code has licences of its own.
+func licencesIn(dir string) (names []string, err error) {
+	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return fmt.Errorf("%s: %w", dir, err)
+		case d.IsDir() && d.Name() == "testdata":
+			return fs.SkipDir
+		case !d.IsDir() && licenceFile.MatchString(d.Name()) && filepath.Ext(name) != ".go":
+			names = append(names, name)
+		}
+		return nil
+	})
+	return names, err
+}
