@@ -53,7 +53,7 @@ prints() {
 	out=$("${@:2}") && [[ $out =~ $1 ]] || { echo "${*:2} printed \"$out\", want $1"; return 1; }
 }
 
-# copy_holt N installs the files as docs/install.md says.
+# copy_holt N installs the files by hand, without networkd's drop-in.
 copy_holt() {
 	eventually on "$1" true
 	tar -c bin/holt bin/images packaging | on "$1" 'tar -x

@@ -3,6 +3,7 @@
 #
 #   run.sh 1 [STEP...]   one machine: the steps of one.sh
 #   run.sh 3 [STEP...]   three machines that are server and agent both: the steps of three.sh
+#   run.sh install [STEP...]   one machine, and the packages of make dist: the steps of install.sh
 #
 # The machines live in network and PID namespaces of this script. They reach nothing else, and end when it ends.
 set -euo pipefail
@@ -11,6 +12,7 @@ cd "$here/../.."
 case ${1:-} in
 1) scenario=one ;;
 3) scenario=three ;;
+install) scenario=install ;;
 *) echo 'make vm: MACHINES is 1 or 3' >&2; exit 2 ;;
 esac
 release=${DEBIAN:-trixie}

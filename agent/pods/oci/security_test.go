@@ -131,3 +131,16 @@ func TestSysctls(t *testing.T) {
 		}
 	}
 }
+
+func TestWithoutSeccompOnlyTheDefaultIsDropped(t *testing.T) {
+	for kind, starts := range map[corev1.SeccompProfileType]bool{"": true, "Unconfined": true, "RuntimeDefault": false, "Localhost": false} {
+		sc := &corev1.SecurityContext{}
+		if kind != "" {
+			sc.SeccompProfile = &corev1.SeccompProfile{Type: kind}
+		}
+		spec, err := specFor(t, sc, func(c *oci.Container) { c.NoSeccomp = os.ErrInvalid })
+		if starts && (err != nil || spec.Linux.Seccomp != nil) || !starts && err != os.ErrInvalid {
+			t.Errorf("profile %q: starts should be %t, without a filter; the error is %v", kind, starts, err)
+		}
+	}
+}

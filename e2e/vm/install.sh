@@ -1,0 +1,127 @@
+# One machine gets Holt in each of the ways of docs/install.md. After each way, holt reset has to restore the machine.
+
+steps=(archive kubectl repeat sockets reset deb go_install reset join upgrade)
+
+# The files wait in /srv, as after a download.
+step_install() {
+	power_on 1
+	eventually on 1 true
+	tar -c examples -C bin images holt-c7fcd8f go-install | on 1 'tar -x -C /srv'
+	for kind in tar.gz deb; do on 1 "cat >/srv/holt.$kind" <bin/dist/holt-*-amd64.$kind; done
+	state >"$work/state"
+}
+
+state() { on 1 sh <"$here/state.sh"; }
+
+fetch_kubeconfig() { on 1 'cat /var/lib/holt/server/admin.kubeconfig' >"$KUBECONFIG"; }
+
+# installs COMMAND... types the commands, reports the time until the node is ready, and runs the example.
+installs() {
+	local start=$SECONDS command
+	for command; do on 1 "cd /srv; $command"; done
+	fetch_kubeconfig
+	eventually node_is_ready 1
+	echo "     $step: a ready node after $# commands and $((SECONDS - start)) s" >&3
+	run_example
+}
+
+run_example() {
+	on 1 'holt image import /srv/images/whoami.tar'
+	step_example
+}
+
+step_reset() {
+	on 1 'holt reset --yes --force'
+	state | diff "$work/state" -
+}
+
+step_archive() { installs 'tar -xf holt.tar.gz' 'holt-*-amd64/install.sh'; }
+
+step_kubectl() {
+	prints ' Ready ' on 1 'kubectl get nodes'
+	prints machine-1 on 1 'holt __complete get node ""'
+}
+
+main_pid() { on 1 'systemctl show -P MainPID holt@server'; }
+
+step_repeat() {
+	local before
+	before=$(main_pid)
+	on 1 '/srv/holt-*-amd64/install.sh'
+	prints "^$before\$" main_pid
+}
+
+ask_site() { curl -fsS --insecure --max-time 300 --resolve site.example:443:10.0.0.11 https://site.example/; }
+
+# systemd holds the site's sockets, so requests during a restart wait and are answered.
+step_sockets() {
+	local restart answered=0
+	kubectl apply -f examples/site/
+	kubectl rollout status deployment/site --timeout=300s
+	eventually ask_site
+	prints '^[1-9]' on 1 'systemctl show -P NFileDescriptorStore holt@server'
+	on 1 'systemctl restart holt@server' &
+	restart=$!
+	while kill -0 "$restart" 2>/dev/null; do
+		ask_site
+		answered=$((answered + 1))
+		sleep 0.5
+	done
+	wait "$restart"
+	echo "     $answered requests during the restart, none lost" >&3
+}
+
+step_deb() {
+	installs 'dpkg -i holt.deb' 'holt install'
+	prints 'holt reset' on 1 '! dpkg --remove holt 2>&1'
+	on 1 'holt reset --yes --force; dpkg --purge holt'
+	state | diff "$work/state" -
+}
+
+# goinstall.sh has compiled outside of the machine, without seccomp.
+step_go_install() {
+	installs ': go install' 'go-install/holt install'
+	prints 'go install -tags seccomp' on 1 'journalctl -u holt@server | grep seccomp'
+	prints 'carries no kubectl' on 1 '! holt get nodes 2>&1'
+	kubectl run shared --image=holt.local/whoami:1 --overrides='{"spec":{"shareProcessNamespace":true,"hostUsers":false}}'
+	kubectl run confined --image=holt.local/whoami:1 --overrides='{"spec":{"securityContext":{"seccompProfile":{"type":"RuntimeDefault"}}}}'
+	kubectl wait pod/shared --for=condition=Ready --timeout=300s
+	eventually prints 'built without seccomp' kubectl get pod confined -o 'jsonpath={.status}'
+}
+
+# The server runs beside this script.
+step_join() {
+	local server token
+	bin/dist-work/amd64/holt server --name outside --bind 10.0.0.1 --data-dir "$work/server" &
+	server=$!
+	eventually cp "$work/server/admin.kubeconfig" "$KUBECONFIG"
+	eventually test -s "$work/server/agent-token"
+	token=$(<"$work/server/agent-token")
+	on 1 "exec /srv/holt-*-amd64/install.sh --join https://10.0.0.1:6443 --token $token"
+	eventually prints ' Ready ' kubectl get node machine-1
+	prints '^0$' on 1 '{ ps -eww -o args; journalctl -u holt@agent; find /etc/holt /etc/systemd -type f -perm /044 -exec cat {} +; } |
+		grep -cFf /etc/holt/token || true'
+	step_reset
+	kill "$server"
+	wait "$server"
+}
+
+# The release is installed by hand, as its README says. Its server and agent need an address each.
+step_upgrade() {
+	local before
+	git show c7fcd8f:packaging/systemd/holt@.service | on 1 'cat >/etc/systemd/system/holt@.service
+		install /srv/holt-c7fcd8f /usr/local/bin/holt
+		ip address add 10.0.0.21/24 dev eth0
+		mkdir /etc/holt
+		printf "%s\n" "name: server-1" "bind: 10.0.0.21" >/etc/holt/server.yaml
+		printf "%s\n" "node-ip: 10.0.0.11" "join: https://10.0.0.21:6443" "token-file: /var/lib/holt/server/agent-token" >/etc/holt/agent.yaml
+		systemctl enable --now holt@server
+		systemctl enable --now holt@agent'
+	fetch_kubeconfig
+	run_example
+	before=$(on 1 'pgrep whoami')
+	on 1 '/srv/holt-*-amd64/install.sh
+		for role in server agent; do cmp /srv/holt-*-amd64/holt /proc/$(systemctl show -P MainPID holt@$role)/exe; done'
+	eventually all_answer 1
+	prints "^$before\$" on 1 'pgrep whoami'
+}

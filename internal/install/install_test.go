@@ -1,0 +1,193 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holt-project/holt/internal/pki"
+)
+
+var agentToken = "holt1.agent.abcd1234." + strings.Repeat("a", 32) + "." + strings.Repeat("b", 64)
+
+// machine is a folder with a stand-in for systemd. e2e/vm has the real one.
+type machine struct {
+	Installer
+	t                  *testing.T
+	enabled, restarted []string
+}
+
+func newMachine(t *testing.T) *machine {
+	m := &machine{t: t}
+	root := t.TempDir()
+	m.Installer = Installer{Root: root, Program: root + "/srv/holt", LinkKubectl: true, Out: io.Discard, Command: m.systemd,
+		Check: func([]Service) error { return nil }}
+	for _, path := range []string{"/srv/holt", "/run/systemd/system/other", "/etc/systemd/system/other", "/proc/1/stat"} {
+		m.put(path, "1")
+	}
+	m.must(os.Symlink(root+localProgram, root+"/proc/1/exe"))
+	return m
+}
+
+func (m *machine) systemd(_ context.Context, _ string, args ...string) ([]byte, error) {
+	switch args[0] {
+	case "enable":
+		m.enabled = append(m.enabled, args[1])
+	case "restart":
+		m.restarted = append(m.restarted, args[1])
+	case "is-enabled", "is-active":
+		if !slices.Contains(m.enabled, args[1]) {
+			return nil, errors.New("disabled")
+		}
+	}
+	return []byte("1\n"), nil
+}
+
+func (m *machine) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *machine) equal(want, got any) {
+	m.t.Helper()
+	if diff := cmp.Diff(want, got); diff != "" {
+		m.t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func (m *machine) put(path, content string) {
+	m.must(os.MkdirAll(filepath.Dir(m.Root+path), 0o755))
+	m.must(os.WriteFile(m.Root+path, []byte(content), 0o644))
+}
+
+func (m *machine) files() map[string]string {
+	all := map[string]string{}
+	m.must(fs.WalkDir(os.DirFS(m.Root), ".", func(path string, d fs.DirEntry, err error) error {
+		var content []byte
+		if err == nil && d.Type().IsRegular() {
+			content, err = os.ReadFile(m.Root + "/" + path)
+		}
+		all["/"+path] = string(content)
+		return err
+	}))
+	return all
+}
+
+func (m *machine) install(wantRestarted ...string) {
+	m.t.Helper()
+	m.restarted = nil
+	_, err := m.Run(m.t.Context())
+	m.must(err)
+	m.equal(wantRestarted, m.restarted)
+}
+
+func (m *machine) join(token string) { m.Token, m.Settings = token, map[string]any{"join": "10.0.0.1"} }
+
+func (m *machine) enrol(role string) {
+	authority, err := pki.NewAuthority(time.Now())
+	m.must(err)
+	dir := m.Root + "/var/lib/holt/" + role + "/tls"
+	m.must(os.MkdirAll(dir, 0o700))
+	m.must(pki.Identity{Pair: pki.Pair{CertPEM: authority.CertPEM, KeyPEM: authority.KeyPEM}, AuthorityPEM: authority.CertPEM}.Save(dir))
+}
+
+func TestInstallRepeatsAndItsRecordUndoesIt(t *testing.T) {
+	m := newMachine(t)
+	fresh := m.files()
+	m.install("holt@server")
+	installed := m.files()
+	m.equal("agent: true\n", installed[configFile("server")])
+	m.install()
+	m.equal(installed, m.files())
+
+	m.Settings = map[string]any{"virtual-ip": "10.0.0.10"}
+	m.install("holt@server")
+	m.equal("agent: true\nvirtual-ip: 10.0.0.10\n", m.files()[configFile("server")])
+	for _, path := range slices.Backward(strings.Fields(m.files()[Record])) {
+		m.must(os.Remove(m.Root + path))
+	}
+	m.equal(fresh, m.files())
+}
+
+func TestOnlyRootReadsTheToken(t *testing.T) {
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(agentToken+"\r\n", ""), "\x00") + "\x00"
+	for _, saved := range []string{"\xef\xbb\xbf" + agentToken + "\r\n", utf16} {
+		m := newMachine(t)
+		m.join(saved)
+		m.install("holt@agent")
+		m.install()
+		m.equal("join: 10.0.0.1\ntoken-file: /etc/holt/token\n", m.files()[configFile("agent")])
+		m.equal(agentToken+"\n", m.files()[tokenFile])
+		info, err := os.Stat(m.Root + tokenFile)
+		m.must(err)
+		m.equal(fs.FileMode(0o600), info.Mode())
+	}
+}
+
+func TestUpgradeKeepsTheAdministratorsFiles(t *testing.T) {
+	const config = "# mine\r\nname: a\r\n"
+	for _, units := range [][]string{{"holt@server", "holt@agent"}, {"holt@agent"}} {
+		m := newMachine(t)
+		m.enabled = slices.Clone(units)
+		kept := []string{configFile("server"), configFile("agent"), "/usr/local/bin/kubectl"}
+		for _, path := range append(kept, localProgram, localUnit) {
+			m.put(path, config)
+		}
+		m.install(units...)
+		got := m.files()
+		m.equal("1", got[localProgram])
+		m.equal(config, got[localUnit+".old"])
+		for _, path := range kept {
+			m.equal(config, got[path])
+			m.equal(false, strings.Contains(got[Record], path))
+		}
+	}
+}
+
+func TestAPackageKeepsItsFiles(t *testing.T) {
+	m := newMachine(t)
+	m.put(packagedProgram, "2")
+	m.put(packagedUnit, "")
+	m.Program = m.Root + packagedProgram
+	m.install("holt@server")
+	m.install("holt@server") // the process runs another file, as after an upgrade of the package
+	if record := m.files()[Record]; strings.Contains(record, "systemd") || strings.Contains(record, "bin/holt") {
+		t.Errorf("the record has files of the package:\n%s", record)
+	}
+}
+
+func TestARefusalChangesNothing(t *testing.T) {
+	for want, prepare := range map[string]func(*machine){
+		"systemd does not run":   func(m *machine) { m.must(os.RemoveAll(m.Root + "/run")) },
+		"old kernel":             func(m *machine) { m.Check = func([]Service) error { return errors.New("old kernel") } },
+		"not a join token":       func(m *machine) { m.join("x") },
+		"needs --token-file":     func(m *machine) { m.join("") },
+		"needs --join":           func(m *machine) { m.Token = agentToken },
+		"not a server's address": func(m *machine) { m.join(agentToken); m.Settings["join"] = "a,http://b" },
+		"has the role server":    func(m *machine) { m.put(configFile("server"), ""); m.join(agentToken) },
+		"another cluster":        func(m *machine) { m.put(configFile("agent"), ""); m.enrol("agent"); m.join(agentToken) },
+		"without a unit":         func(m *machine) { m.enrol("agent") },
+		"server.yaml":            func(m *machine) { m.put(configFile("server"), "{") },
+		"from a package":         func(m *machine) { m.put(packagedUnit, ""); m.put(packagedProgram, "") },
+		"hides the package":      func(m *machine) { m.put(packagedUnit, ""); m.put(packagedProgram, ""); m.put(localUnit, "") },
+	} {
+		m := newMachine(t)
+		prepare(m)
+		before := m.files()
+		if _, err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		m.equal(before, m.files())
+	}
+}

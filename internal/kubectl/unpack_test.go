@@ -1,0 +1,43 @@
+package kubectl
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/fstest"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+func TestUnpackLeavesAWholeProgramOrNothing(t *testing.T) {
+	encoder, err := zstd.NewWriter(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cache, program := t.TempDir(), strings.Repeat("program", 100_000)
+	packed := encoder.EncodeAll([]byte(program), nil)
+	torn := &fstest.MapFile{Data: packed[:len(packed)-5]}
+
+	_, err = unpack(fstest.MapFS{"kubectl.1.zst": torn}, cache)
+	if left, _ := filepath.Glob(cache + "/*/*"); err == nil || len(left) > 0 {
+		t.Fatalf("a torn program: error %v, files %v", err, left)
+	}
+	var wg sync.WaitGroup
+	for range 4 {
+		wg.Go(func() {
+			path, err := unpack(fstest.MapFS{"kubectl.1.zst": {Data: packed}}, cache)
+			if got, _ := os.ReadFile(path); err != nil || string(got) != program {
+				t.Errorf("got %d of %d bytes: %v", len(got), len(program), err)
+			}
+		})
+	}
+	wg.Wait()
+	if _, err := unpack(fstest.MapFS{"kubectl.1.zst": torn}, cache); err != nil {
+		t.Errorf("the program was unpacked again: %v", err)
+	}
+	if _, err := unpack(fstest.MapFS{"kubectl.2.zst": torn}, cache); err == nil {
+		t.Error("the cache stood in for another version")
+	}
+}
