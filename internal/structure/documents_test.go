@@ -17,6 +17,18 @@ const (
 
 var documentRules = []rule{
 	{
+		name: "go install accepts go.mod",
+		why:  "go install MODULE@VERSION refuses a go.mod with replace or exclude. Require a version that works instead.",
+		check: func(tr *tree) []string {
+			return regexp.MustCompile(`(?m)^(replace|exclude)\b.*`).FindAllString(tr.read("go.mod"), -1)
+		},
+		sample: map[string]string{
+			"go.mod":     "module " + modulePath + "\nexclude a v1.0.0\nreplace b => ./b\n",
+			"e2e/go.mod": "module x\nreplace c => ./c\n",
+		},
+		want: []string{"exclude a v1.0.0", "replace b => ./b"},
+	},
+	{
 		name: "every dependency has its reason",
 		why: "a dependency is code that we answer for. " + dependencies + " has a table row for each direct one of every go.mod here, " +
 			"starting with the module in backticks: what it is for, and why this one. A row whose module has gone goes too.",
