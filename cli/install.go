@@ -107,10 +107,15 @@ func installToken(file string) (string, error) {
 
 // checkInstall refuses services that this holt or this machine cannot run.
 func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bool) error {
+	var roles []string
 	for _, s := range services {
 		role, hint := newAgent(), "see holt agent --help"
 		if s.Role == pki.RoleServer {
 			role, hint = newServer(), "the settings of its agent go into the file of --agent-config"
+			roles = append(roles, pki.RoleServer)
+		}
+		if s.RunsPods() {
+			roles = append(roles, pki.RoleAgent)
 		}
 		for key := range s.Config {
 			if role.Flag(key) == nil {
@@ -118,7 +123,7 @@ func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bo
 			}
 		}
 	}
-	if err := binary.Check(); err != nil && slices.ContainsFunc(services, install.Service.RunsPods) {
+	if err := binary.Check(); err != nil && slices.Contains(roles, pki.RoleAgent) {
 		if errors.Is(err, binary.ErrNotBuilt) {
 			return err
 		}
@@ -128,7 +133,7 @@ func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bo
 		return nil
 	}
 	check := newRoot()
-	check.SetArgs([]string{"check"})
+	check.SetArgs([]string{"check", "--role", strings.Join(roles, ",")})
 	if err := check.ExecuteContext(cmd.Context()); err != nil {
 		return fmt.Errorf("%w; nothing was installed, and --skip-check installs anyway", err)
 	}
