@@ -5,7 +5,7 @@ steps=(archive kubectl repeat sockets reset deb go_install reset join upgrade)
 # The files wait in /srv, as after a download.
 step_install() {
 	power_on 1
-	eventually on 1 true
+	eventually on 1 true || eventually on 1 true # a boot can take more than five minutes on a busy host
 	tar -c examples -C bin images holt-c7fcd8f go-install | on 1 'tar -x -C /srv'
 	for kind in tar.gz deb; do on 1 "cat >/srv/holt.$kind" <bin/dist/holt-*-amd64.$kind; done
 	state >"$work/state"
