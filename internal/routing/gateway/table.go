@@ -86,10 +86,26 @@ func (x listenerIndex) find(port uint16, host string) *routing.Listener {
 	return nil
 }
 
+// hostKey names a host among the listeners that the proxy merges.
+type hostKey struct {
+	listener portAndName
+	name     string
+}
+
+func countHosts(listeners []routing.Listener) map[hostKey]int {
+	counts := map[hostKey]int{}
+	for _, l := range listeners {
+		for _, h := range l.Hosts {
+			counts[hostKey{portAndName{l.Port, l.Hostname}, h.Name}]++
+		}
+	}
+	return counts
+}
+
 // merge puts groups of listeners on one address. The proxy tries only the most specific listener, so a wildcard of one
 // group would hide the hosts of another group. Each such host gets a listener of its own name.
 func merge(groups [][]routing.Listener) []routing.Listener {
-	all := listenerIndex{}
+	all, counts := listenerIndex{}, countHosts(slices.Concat(groups...))
 	for _, group := range groups {
 		all.add(group)
 	}
@@ -100,7 +116,7 @@ func merge(groups [][]routing.Listener) []routing.Listener {
 			own := listenerIndex{}
 			own.add(group)
 			for i := range group {
-				added = append(added, hiddenHosts(&group[i], own, all)...)
+				added = append(added, hiddenHosts(&group[i], own, all, counts)...)
 			}
 		}
 		all.add(added)
@@ -110,8 +126,9 @@ func merge(groups [][]routing.Listener) []routing.Listener {
 	})
 }
 
-// hiddenHosts returns a listener for each host of l whose requests would go to a listener of another group.
-func hiddenHosts(l *routing.Listener, own, all listenerIndex) (out []routing.Listener) {
+// hiddenHosts returns a listener for each host of l whose requests would go to a listener of another group, or
+// whose unmatched paths would go to a wider host of another group.
+func hiddenHosts(l *routing.Listener, own, all listenerIndex, counts map[hostKey]int) (out []routing.Listener) {
 	hosts := map[string][]routing.Host{}
 	for _, h := range l.Hosts {
 		hosts[h.Name] = append(hosts[h.Name], h)
@@ -120,7 +137,10 @@ func hiddenHosts(l *routing.Listener, own, all listenerIndex) (out []routing.Lis
 		if own.find(l.Port, name) != l {
 			continue
 		}
-		if selected := all.find(l.Port, name); selected.Hostname == l.Hostname && compatible(selected, l) {
+		leaks := name != l.Hostname && !hosts[name][0].Final && slices.ContainsFunc(covering(name)[1:], func(wider string) bool {
+			return counts[hostKey{portAndName{l.Port, l.Hostname}, wider}] > len(hosts[wider])
+		})
+		if selected := all.find(l.Port, name); selected.Hostname == l.Hostname && compatible(selected, l) && !leaks {
 			continue
 		}
 		narrow := *l
