@@ -12,6 +12,8 @@ import (
 const (
 	aliasAnnotation = nginxPrefix + "server-alias"
 	wwwAnnotation   = nginxPrefix + "from-to-www-redirect"
+	// maxAliases bounds the table, in which each alias repeats all paths of its host.
+	maxAliases = 100
 )
 
 // aliases maps further names to the host of the first rule.
@@ -20,7 +22,8 @@ func aliases(in *networkingv1.Ingress) map[string]string {
 		return nil
 	}
 	names := map[string]string{}
-	for _, alias := range list(in.Annotations[aliasAnnotation]) {
+	all := list(in.Annotations[aliasAnnotation])
+	for _, alias := range all[:min(len(all), maxAliases)] {
 		if isHostName(alias) && !hasRule(in, alias) {
 			names[alias] = in.Spec.Rules[0].Host
 		}

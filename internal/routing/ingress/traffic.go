@@ -41,7 +41,9 @@ func (s *site) readTraffic() {
 		}
 	}
 	a.boolean(wwwAnnotation, false)
-	if slices.ContainsFunc(list(a.text(aliasAnnotation)), func(host string) bool { return !isHostName(host) }) {
+	if names := list(a.text(aliasAnnotation)); len(names) > maxAliases {
+		a.ignore(aliasAnnotation, "only the first "+strconv.Itoa(maxAliases)+" names count, so give the others rules")
+	} else if slices.ContainsFunc(names, func(host string) bool { return !isHostName(host) }) {
 		a.ignore(aliasAnnotation, "only plain host names in lower case count")
 	}
 }

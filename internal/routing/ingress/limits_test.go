@@ -1,0 +1,22 @@
+package ingress
+
+import (
+	"fmt"
+	"testing"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
+)
+
+func TestAliasesAreBounded(t *testing.T) {
+	names := "server-alias:"
+	for i := range 300 {
+		names += fmt.Sprintf(" a%d.example.com", i)
+	}
+	in := ingresstest.New("web", "Prefix example.com/ web", names)
+	r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil)
+	if len(r.HTTPS.Hosts) != 101 || len(r.Problems[in]) != 1 {
+		t.Errorf("%d hosts, problems %v", len(r.HTTPS.Hosts), r.Problems[in])
+	}
+}
