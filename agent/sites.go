@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/sites"
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // newSites needs the agent's network and pods.
@@ -59,6 +60,9 @@ func (m *nodeAddrSet) contains(addr netip.Addr) bool {
 		}
 	}
 	for _, n := range m.nodes() {
+		for _, subnet := range dualstack.PodSubnets(n) {
+			m.addrs[subnet.Addr()] = true // the node's address towards its pods
+		}
 		for _, a := range n.Status.Addresses {
 			if ip, err := netip.ParseAddr(a.Address); err == nil {
 				m.addrs[ip] = true
