@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
 
@@ -66,7 +67,8 @@ func (l *lookup) Certificate(name types.NamespacedName) error {
 	}
 	err, known := l.before[s]
 	if !known {
-		_, err = tls.X509KeyPair(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
+		file := func(key string) []byte { return bytes.TrimPrefix(s.Data[key], []byte("\ufeff")) } // as the proxy does
+		_, err = tls.X509KeyPair(file(corev1.TLSCertKey), file(corev1.TLSPrivateKeyKey))
 	}
 	l.checked[s] = err
 	return err

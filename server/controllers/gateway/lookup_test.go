@@ -1,0 +1,23 @@
+package gateway
+
+import (
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
+	"github.com/holt-project/holt/server/controllers/controllertest"
+)
+
+func TestCertificateWithAByteOrderMarkIsValid(t *testing.T) {
+	c, secret := controllertest.New(t), ingresstest.Certificate(t, "site", "example.com")
+	for key, text := range secret.Data {
+		secret.Data[key] = append([]byte("\ufeff"), text...)
+	}
+	c.Create(secret)
+	look := newLookup(c.Store.View())
+	look.checked = map[*corev1.Secret]error{}
+	if err := look.Certificate(nameOf(secret)); err != nil {
+		t.Error(err)
+	}
+}
