@@ -75,6 +75,15 @@ func (n intercepting) expose(t *testing.T, to netip.AddrPort, sources ...string)
 	must(t, n.net.Expose(unix.IPPROTO_TCP, map[netip.AddrPort][]netip.Prefix{to: prefixes(sources...)}, nil))
 }
 
+// stopListening takes effect at once. After Close, another test's child would keep the socket listening until its exec.
+func (n intercepting) stopListening(t *testing.T) {
+	t.Helper()
+	raw, err := n.listener.(*net.TCPListener).SyscallConn()
+	must(t, err)
+	must(t, raw.Control(func(fd uintptr) { err = unix.Shutdown(int(fd), unix.SHUT_RD) }))
+	must(t, err)
+}
+
 // wantServed expects an answer for all clients but the named ones, which must meet silence.
 func (n intercepting) wantServed(t *testing.T, to netip.AddrPort, dropped ...string) {
 	t.Helper()
@@ -122,7 +131,7 @@ func TestAddressThatTheNodeLacks(t *testing.T) {
 		must(t, n.net.Reserve([]netip.Addr{to.Addr()}, nil))
 		n.wantServed(t, to)
 		n.wantRefused(t, netip.AddrPortFrom(to.Addr(), 81))
-		must(t, n.listener.Close())
+		n.stopListening(t)
 		n.wantRefused(t, to)
 
 		// Intercepted but not exposed, as a foreign hostIP is, the address belongs to the machine that has it.
