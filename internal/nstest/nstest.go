@@ -153,8 +153,24 @@ func Join(t testing.TB, a *NS, aName string, aAddr netip.Prefix, b *NS, bName st
 	}
 	a.raise(t, aName)
 	b.raise(t, bName)
+	a.awaitCarrier(t, aName)
+	b.awaitCarrier(t, bName)
 	a.Address(t, aName, aAddr)
 	b.Address(t, bName, bAddr)
+}
+
+// awaitCarrier waits until a raised link sends. The kernel may drop its packets for up to a second before that.
+func (n *NS) awaitCarrier(t testing.TB, link string) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+		l, err := n.nl.LinkByName(link)
+		if err == nil && l.Attrs().OperState == netlink.OperUp {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s does not come up: %v", link, err)
+		}
+	}
 }
 
 // raise sets a link up. Its link-local address skips duplicate detection, because forwarding needs it as a source.
