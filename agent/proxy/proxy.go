@@ -139,14 +139,11 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 	p.dialer.port.Store(rand.Uint32())
 	p.healthChecks = p.newHandlers(ctx, maxHealthChecks)
 	p.UpdateNodes()
-	err := p.listen(ctx)
-	if err == nil {
-		err = p.table.replace(nil, p.fixedRoutes(ctx))
-	}
-	if err != nil {
+	if err := p.listen(ctx); err != nil {
 		p.Close()
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
+	p.report(p.table.replace(nil, p.fixedRoutes(ctx)))
 	return p, nil
 }
 
