@@ -77,12 +77,6 @@ func TestIPv6OnlyCluster(t *testing.T) {
 
 func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily) {
 	n := networkNode{c, c.Agents()[0]}
-	apply := func(last, format string, values ...any) {
-		t.Helper()
-		file := filepath.Join(t.TempDir(), "objects.yaml")
-		must(t, os.WriteFile(file, fmt.Appendf(nil, format, values...), 0o600))
-		n.awaitOutput(t, last, "apply", "-n", "net", "-f", file)
-	}
 	status := func(app string) corev1.PodStatus {
 		t.Helper()
 		pods, err := c.AwaitPods(within(t, bound), "net", "app="+app, 1, nil)
@@ -93,7 +87,7 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 		return pods[0].Status
 	}
 	must(t, c.NewNamespace(within(t, bound), "net"))
-	apply("pod/web", familyPods, n.host.Name, c.Servers()[0].Name)
+	n.apply(t, familyPods, n.host.Name, c.Servers()[0].Name)
 	client, web := status("client"), status("web")
 	inClient := func(want string, args ...string) {
 		t.Helper()
@@ -107,7 +101,7 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 			t.Fatalf("address %d of the pod is %s, want %s", i, own, family)
 		}
 		further := dualstack.ValidPrefixes("10.44.0.0/24", "fd00:44::/112").For(netip.MustParseAddr(own))
-		apply("service/further-"+name, familyServices, name, family, further, further.Addr().Next())
+		n.apply(t, familyServices, name, family, further, further.Addr().Next())
 		// Before the node has the range, a packet to it would leave by the default route.
 		must(t, harness.Await(within(t, bound), "the node serves "+further.String(), func(context.Context) error {
 			if routes := n.shell(t, "ip route show table all proto 72"); !strings.Contains(routes, further.String()) {
@@ -131,4 +125,15 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 	inClient("POD_IPS="+strings.Join(podIPs, ",")+"\n", "env")
 	inClient("HOST_IPS="+strings.Join(hostIPs, ",")+"\n", "env")
 	n.awaitWget(t, "https://kubernetes.default", "unknown authority")
+}
+
+// apply repeats kubectl apply until it accepts all objects. A new namespace refuses pods until it has its account.
+func (n networkNode) apply(t *testing.T, format string, values ...any) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "objects.yaml")
+	must(t, os.WriteFile(file, fmt.Appendf(nil, format, values...), 0o600))
+	must(t, harness.Await(within(t, bound), "the objects are applied", func(ctx context.Context) error {
+		_, err := n.cluster.Kubectl(ctx, "apply", "-n", "net", "-f", file)
+		return err
+	}))
 }

@@ -3,10 +3,7 @@ package e2e
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -24,10 +21,9 @@ spec: {externalIPs: [203.0.113.7, 198.51.100.7], selector: {app: web}, ports: [{
 func TestWireGuardAndExternalIPs(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2, IPFamily: localcluster.DualStack,
 		AgentFlags: map[string]string{"wireguard": "true", "allowed-external-ips": "203.0.113.0/24"}})
-	n, file := networkNode{c, c.Agents()[0]}, filepath.Join(t.TempDir(), "objects.yaml")
+	n := networkNode{c, c.Agents()[0]}
 	must(t, c.NewNamespace(within(t, bound), "net"))
-	must(t, os.WriteFile(file, fmt.Appendf(nil, familyPods+externalService, n.host.Name, c.Agents()[1].Name), 0o600))
-	n.awaitOutput(t, "service/web", "apply", "-n", "net", "-f", file)
+	n.apply(t, familyPods+externalService, n.host.Name, c.Agents()[1].Name)
 	client, err := c.AwaitPods(within(t, bound), "net", "app=client", 1, nil)
 	must(t, err)
 	web, err := c.AwaitPods(within(t, bound), "net", "app=web", 1, nil)
