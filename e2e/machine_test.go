@@ -59,7 +59,7 @@ func (h hostShell) resetCommand(c *harness.Cluster) string {
 func (h hostShell) checkNothingLeft(c *harness.Cluster) {
 	h.t.Helper()
 	network := h.await(true, "ip -br link; ip rule; ip route show table all; nft list ruleset")
-	if regexp.MustCompile(`holt|proto 72|7200`).MatchString(network) {
+	if regexp.MustCompile(`holt|proto 72|(lookup|table) 7200`).MatchString(network) {
 		h.t.Errorf("left in the network of %s:\n%s", h.host.Name, network)
 	}
 	dir, group := filepath.Dir(c.Local.DataDir(h.host.Name)), "/holt/"+c.Local.Name()+"/"+h.host.Name+"/pods"
@@ -106,9 +106,9 @@ func TestMachineCommands(t *testing.T) {
 	admin := " --kubeconfig " + c.Local.Kubeconfig()
 	worker.await(true, "holt reset --dry-run"+admin, "pod default/keeper (no controller", "(claim default/data)", c.Local.DataDir("agent-1"))
 	worker.await(false, "echo no | holt reset"+admin, "answer yes")
-	worker.await(false, "holt reset --yes", "may not drain itself")
+	worker.await(false, worker.resetCommand(c), "may not drain itself")
 	worker.await(false, "holt reset --dry-run --agent-data-dir "+hostPath, "leave the flag out")
-	worker.await(false, "holt reset --yes --drain-timeout 1s"+admin, "cordoned but not drained")
+	worker.await(false, worker.resetCommand(c)+" --drain-timeout 1s"+admin, "cordoned but not drained")
 	kubectl(t, c, "get", "pod/keeper")
 	kubectl(t, c, "delete", "pdb/keeper")
 	worker.await(true, worker.resetCommand(c)+admin)
@@ -126,7 +126,7 @@ func TestMachineCommands(t *testing.T) {
 		t.Errorf("the nodes are %s", nodes)
 	}
 
-	one.await(false, "holt reset --yes", "has the last copy")
+	one.await(false, one.resetCommand(c), "has the last copy")
 	secrets.checkConfiguration(one, c)
 	must(t, c.Local.Stop(within(t, 2*bound), "server-1"))
 	secrets.checkBundle(one, "--server-data-dir "+c.Local.DataDir("server-1")+" --log "+c.Local.LogFile("server-1"),
