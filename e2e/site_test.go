@@ -8,9 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,7 +56,8 @@ func TestSite(t *testing.T) {
 	}
 
 	awaitFree(first.Address)
-	typeSection(t, c, "A first site")
+	page := openPage(t, c, "ingress.md")
+	page.typeSection("A first site")
 	awaitStatus(first.Address, second.Address)
 
 	stopFirst, stopSecond := loadSite(t, first.Address), loadSite(t, second.Address)
@@ -92,7 +91,7 @@ func TestSite(t *testing.T) {
 	must(t, newSiteClient(first.Address).once(within(t, bound), "site.example", "v4.example"))
 	stopSecond()
 
-	typeSection(t, c, "Settings")
+	page.typeSection("Settings")
 	awaitStatus(first.Address)
 	awaitFree(second.Address)
 	kubectl(t, c, "delete", "ingress", "site")
@@ -140,27 +139,6 @@ func TestSiteOutlivesItsAgent(t *testing.T) {
 		}
 		return nil
 	}))
-}
-
-// typeSection types the first commands under a heading of docs/ingress.md.
-func typeSection(t *testing.T, c *harness.Cluster, heading string) {
-	t.Helper()
-	dir := t.TempDir()
-	for name, target := range map[string]string{"kubectl": programs.Kubectl, "holt": programs.Holt, "examples": programs.Examples} {
-		must(t, os.Symlink(target, filepath.Join(dir, name)))
-	}
-	must(t, os.WriteFile(filepath.Join(dir, "variables"), fmt.Appendf(nil, "KUBECONFIG='%s' PATH=$PWD:$PATH\n", c.Local.Kubeconfig()), 0o600))
-	page, err := os.ReadFile("../docs/ingress.md")
-	must(t, err)
-	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-	_, block, _ := strings.Cut(section, "```sh\n")
-	block, _, found := strings.Cut(block, "```")
-	if !found {
-		t.Fatalf("docs/ingress.md has no commands under %q", heading)
-	}
-	for command := range strings.Lines(block) {
-		must(t, harness.Await(within(t, 2*bound), command, func(ctx context.Context) error { return typeCommand(ctx, dir, command) }))
-	}
 }
 
 // siteClient sends all requests to port 443 of one node.

@@ -43,13 +43,14 @@ func TestTour(t *testing.T) {
 	for _, command := range slices.Concat(makeRun, tourCommands(t), outcome) {
 		t.Log(command)
 		must(t, harness.Await(within(t, 3*bound), "the command succeeds", func(ctx context.Context) error {
-			return typeCommand(ctx, dir, command)
+			_, err := typeCommand(ctx, dir, command)
+			return err
 		}))
 	}
 }
 
 // typeCommand runs one line in a shell of its own. A file carries the variables to the next line.
-func typeCommand(ctx context.Context, dir, command string) error {
+func typeCommand(ctx context.Context, dir, command string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*bound)
 	defer cancel()
 	shell := exec.CommandContext(ctx, "bash", "-ec", "set -a; . ./variables\n"+command+"\nexport -p > variables")
@@ -57,10 +58,11 @@ func typeCommand(ctx context.Context, dir, command string) error {
 	shell.Env = []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "HOLT_SANDBOX_ROOT=" + os.Getenv("HOLT_SANDBOX_ROOT")}
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	shell.Cancel = func() error { return syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }
-	if out, err := shell.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w: %s", err, out)
+	out, err := shell.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%w: %s", err, out)
 	}
-	return nil
+	return string(out), err
 }
 
 func tourCommands(t *testing.T) []string {

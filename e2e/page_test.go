@@ -1,0 +1,64 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/holt-project/holt/e2e/harness"
+)
+
+// typedPage is a page of docs/, with a folder in which its commands reach a cluster.
+type typedPage struct {
+	t         *testing.T
+	text, dir string
+}
+
+func openPage(t *testing.T, c *harness.Cluster, file string) typedPage {
+	t.Helper()
+	dir := t.TempDir()
+	for name, target := range map[string]string{"kubectl": programs.Kubectl, "holt": programs.Holt, "examples": programs.Examples} {
+		must(t, os.Symlink(target, filepath.Join(dir, name)))
+	}
+	must(t, os.WriteFile(filepath.Join(dir, "variables"), fmt.Appendf(nil, "KUBECONFIG='%s' PATH=$PWD:$PATH\n", c.Local.Kubeconfig()), 0o600))
+	text, err := os.ReadFile(filepath.Join("..", "docs", file))
+	must(t, err)
+	return typedPage{t, string(text), dir}
+}
+
+// typeSection types the first commands under a heading, and wants the texts in their output. It leaves install.sh to e2e/vm.
+func (p typedPage) typeSection(heading string, texts ...string) {
+	p.t.Helper()
+	_, section, _ := strings.Cut(p.text, "\n## "+heading+"\n")
+	_, block, _ := strings.Cut(section, "```sh\n")
+	block, _, found := strings.Cut(block, "```")
+	if !found {
+		p.t.Fatalf("the page has no commands under %q", heading)
+	}
+	var out string
+	for command := range strings.Lines(block) {
+		if !strings.HasPrefix(command, "./install.sh") {
+			out += p.typeLine(strings.TrimSpace(command))
+		}
+	}
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			p.t.Errorf("the commands under %q do not print %q", heading, text)
+		}
+	}
+}
+
+// typeLine repeats a command until it succeeds, and returns the output of all attempts.
+func (p typedPage) typeLine(command string) (all string) {
+	p.t.Helper()
+	must(p.t, harness.Await(within(p.t, 3*bound), command, func(ctx context.Context) error {
+		out, err := typeCommand(ctx, p.dir, command)
+		all += out
+		return err
+	}))
+	p.t.Logf("$ %s\n%s", command, all)
+	return all
+}
