@@ -3,9 +3,11 @@ package server_test
 import (
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,6 +29,16 @@ func planOf(t *testing.T, cl *client.Client, text string) (r plan.Report, err er
 	if err == nil {
 		err = cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: plan.Request{Objects: objects, Namespace: "new"}}, &r)
 	}
+	return r, err
+}
+
+// awaitPlan asks again if the client has hung up after a late ping. The abandoned plan keeps its place for a moment.
+func awaitPlan(t *testing.T, cl *client.Client, text string) (r plan.Report, err error) {
+	t.Helper()
+	eventually(t, func() bool {
+		r, err = planOf(t, cl, text)
+		return !errors.Is(err, os.ErrDeadlineExceeded) && !apierrors.IsTooManyRequests(err)
+	})
 	return r, err
 }
 
@@ -84,11 +96,11 @@ func TestAPlanCallsWebhooksAsADryRunAndWritesNothing(t *testing.T) {
 func TestAPlanIsBounded(t *testing.T) {
 	c := config(t, "s1")
 	run(t, c)
-	r, err := planOf(t, api(t, c), newWorkload(1e9, strings.Repeat("x", 200<<10)))
+	r, err := awaitPlan(t, api(t, c), newWorkload(1e9, strings.Repeat("x", 200<<10)))
 	if err != nil || !strings.Contains(r.Incomplete, "plan fewer") || r.Succeeds() {
 		t.Errorf("%+v, %v", r, err)
 	}
-	if _, err := planOf(t, api(t, c), strings.Repeat(`{"apiVersion":"v1","kind":"Pod"}`, 5001)); !apierrors.IsBadRequest(err) {
+	if _, err := awaitPlan(t, api(t, c), strings.Repeat(`{"apiVersion":"v1","kind":"Pod"}`, 5001)); !apierrors.IsBadRequest(err) {
 		t.Errorf("too many objects: %v", err)
 	}
 }
