@@ -36,11 +36,13 @@ type Trimmer struct {
 	Return func()
 	// Spare sets how much the heap may grow before it is collected, in percent of what is live.
 	Spare func(percent int)
+	// Starting makes the first quiet moment give back the garbage of the start, however little that is.
+	Starting bool
 }
 
 // New makes a Trimmer of this process's heap. GOGC is its user's, if set.
 func New() Trimmer {
-	t := Trimmer{Read: read, Return: debug.FreeOSMemory, Spare: func(percent int) { debug.SetGCPercent(percent) }}
+	t := Trimmer{Starting: true, Read: read, Return: debug.FreeOSMemory, Spare: func(percent int) { debug.SetGCPercent(percent) }}
 	if os.Getenv("GOGC") != "" {
 		t.Spare = func(int) {}
 	}
@@ -80,9 +82,9 @@ func (t Trimmer) Run(ctx context.Context) {
 			calm = 0
 		}
 		before = now.Allocated
-		if calm >= 2 && spare > max(worth, now.Live/4) {
+		if calm >= 2 && (t.Starting || spare > max(worth, now.Live/4)) {
 			t.Return()
-			calm = 0
+			calm, t.Starting = 0, false
 			before = t.Read().Allocated
 		}
 	}

@@ -18,6 +18,7 @@ func TestMemoryIsReturnedWhenQuiet(t *testing.T) {
 		"quiet, much held":        {100 << 10, 60 << 20, 120 << 20, true, 100},
 		"quiet, little held":      {100 << 10, 60 << 20, 70 << 20, false, 100},
 		"small, little held":      {0, 4 << 20, 9 << 20, false, 100},
+		"starting":                {0, 4 << 20, 9 << 20, true, 100},
 		"at work":                 {50 << 20, 60 << 20, 120 << 20, false, 100},
 		"a large heap, some work": {10 << 20, 700 << 20, 1400 << 20, true, 57},
 		"quiet, a small heap":     {0, 4 << 20, 20 << 20, true, 100},
@@ -28,9 +29,10 @@ func TestMemoryIsReturnedWhenQuiet(t *testing.T) {
 				u := memory.Usage{Live: c.live, Held: c.held}
 				returned, percent := 0, 100
 				trimmer := memory.Trimmer{
-					Read:   func() memory.Usage { u.Allocated += c.perSecond; return u },
-					Return: func() { returned++; u.Held = u.Live },
-					Spare:  func(p int) { percent = p },
+					Starting: name == "starting",
+					Read:     func() memory.Usage { u.Allocated += c.perSecond; return u },
+					Return:   func() { returned++; u.Held = u.Live },
+					Spare:    func(p int) { percent = p },
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
