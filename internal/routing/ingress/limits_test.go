@@ -20,3 +20,13 @@ func TestAliasesAreBounded(t *testing.T) {
 		t.Errorf("%d hosts, problems %v", len(r.HTTPS.Hosts), r.Problems[in])
 	}
 }
+
+func TestCertificatesOfAHostAreBounded(t *testing.T) {
+	in := ingresstest.New("web", "Prefix example.com/ web")
+	for i := range 1000 {
+		in.Spec.TLS = append(in.Spec.TLS, networkingv1.IngressTLS{SecretName: fmt.Sprint("s", i)})
+	}
+	if r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil); len(r.HTTPS.Hosts[0].Certificates) != 64 {
+		t.Errorf("%d certificates", len(r.HTTPS.Hosts[0].Certificates))
+	}
+}

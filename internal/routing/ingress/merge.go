@@ -16,7 +16,7 @@ func (r *Result) addHost(name string, sites []*site) {
 	for _, s := range sites {
 		_, routed := s.paths[name]
 		host.Final = host.Final || routed && name != ""
-		tls = tls || listsHost(s.ingress, name)
+		tls = tls || s.tls.lists(name)
 		if guard == nil && routed && s.clientAuth != nil && isExact(name) {
 			guard = s
 		}
@@ -124,18 +124,4 @@ func fallbackOf(host string, sites []*site) (found *site) {
 		}
 	}
 	return found
-}
-
-// certificates returns the keys of a host's Secrets. An entry without hosts serves all hosts of its Ingress.
-func certificates(host string, sites []*site) []string {
-	var keys []string
-	for _, s := range sites {
-		for _, entry := range s.ingress.Spec.TLS {
-			key := s.ingress.Namespace + "/" + entry.SecretName
-			if entry.SecretName != "" && (len(entry.Hosts) == 0 || covers(entry, host)) && !slices.Contains(keys, key) {
-				keys = append(keys, key)
-			}
-		}
-	}
-	return keys
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 type site struct {
 	ingress *networkingv1.Ingress
 	notes   annotations
+	tls     tlsEntries
 	// template and backend hold what the annotations say about every rule and every backend.
 	template routing.Rule
 	backend  routing.Backend
@@ -41,7 +41,7 @@ type path struct {
 }
 
 func newSite(in *networkingv1.Ingress, cas CAs) *site {
-	s := &site{ingress: in, notes: annotations{values: in.Annotations}, paths: map[string][]path{},
+	s := &site{ingress: in, tls: indexTLS(in), notes: annotations{values: in.Annotations}, paths: map[string][]path{},
 		template: routing.Rule{Source: routing.Source{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name}}}
 	s.readTraffic()
 	s.readBackend(cas)
@@ -71,7 +71,7 @@ func (s *site) addRule(rule networkingv1.IngressRule) {
 	}
 	for _, p := range ptr.Deref(rule.HTTP, networkingv1.HTTPIngressRuleValue{}).Paths {
 		next := s.path(p)
-		if s.redirectTLS && listsHost(s.ingress, rule.Host) {
+		if s.redirectTLS && s.tls.lists(rule.Host) {
 			next.rule = redirected(next.rule)
 		}
 		paths = append(paths, next)
@@ -146,14 +146,4 @@ func redirected(rule *routing.Rule) *routing.Rule {
 
 func isChallenge(rule *routing.Rule) bool {
 	return strings.HasPrefix(rule.Match.Path, "/.well-known/acme-challenge/")
-}
-
-// listsHost reports whether the host is under spec.tls.
-func listsHost(in *networkingv1.Ingress, host string) bool {
-	return slices.ContainsFunc(in.Spec.TLS, func(entry networkingv1.IngressTLS) bool { return covers(entry, host) })
-}
-
-// covers reports whether an entry of spec.tls names the host or its wildcard.
-func covers(entry networkingv1.IngressTLS, host string) bool {
-	return slices.Contains(entry.Hosts, host) || slices.Contains(entry.Hosts, wildcardOf(host))
 }
