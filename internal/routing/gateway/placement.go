@@ -37,12 +37,21 @@ func StaticAddresses(g *v1.Gateway) (values []string) {
 	return values
 }
 
+// SystemPort reports whether a port on the nodes is kept for the machine's programs. A Gateway could otherwise take
+// port 22 while sshd restarts.
+func SystemPort(port int32) bool { return port < 1024 && port != 80 && port != 443 }
+
 // Follow returns an Input.Place that repeats the leader's decisions. A Gateway without a status listens nowhere.
 func Follow(lookup Lookup) func(*v1.Gateway) Placement {
 	return func(g *v1.Gateway) Placement {
 		p := Placement{Shared: Shared(g), Refused: map[int32]string{}}
 		if s := lookup.Service(ServiceName(g)); !p.Shared && s != nil && metav1.IsControlledBy(s, g) {
 			p.Addresses = loadbalancer.Announced(s)
+		}
+		for _, l := range g.Spec.Listeners {
+			if p.Shared && SystemPort(l.Port) { // the status may be older than an edit
+				p.Refused[l.Port] = "The port belongs to the machine."
+			}
 		}
 		for _, status := range g.Status.Listeners {
 			c := meta.FindStatusCondition(status.Conditions, accepted)

@@ -79,6 +79,8 @@ func (p *placer) onNodes(g *v1.Gateway) gateway.Placement {
 		switch holder, held := portclaim.Holder(p.lookup.view, loadbalancer.Port{Protocol: corev1.ProtocolTCP, Number: l.Port}); {
 		case p.reserved.Has(l.Port):
 			out.Refused[l.Port] = fmt.Sprintf("Port %d on the nodes belongs to Holt itself. %s", l.Port, advice)
+		case gateway.SystemPort(l.Port):
+			out.Refused[l.Port] = "On the nodes, the only ports below 1024 for Gateways are 80 and 443. " + advice
 		case held:
 			out.Refused[l.Port] = fmt.Sprintf("Port %d on the nodes belongs to %s. %s", l.Port, holder, advice)
 		case len(p.listening(uint16(l.Port))) == 0:
