@@ -30,7 +30,10 @@ func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...
 			sleep(ctx, retry)
 			continue
 		}
-		if !older && awaitAll(ctx, known...) {
+		if e.mode.Load() == inherited { // policies exist, so this answer must not lift them
+			e.log.Error("Services wait, because the server gives no NetworkPolicies: upgrade all servers, or delete the table and restart the agent",
+				"table", "inet "+TableName, "error", err)
+		} else if !older && awaitAll(ctx, known...) {
 			older = true
 			e.log.Warn("this node enforces no NetworkPolicy until the servers are upgraded", "error", err)
 			e.PoliciesListed()

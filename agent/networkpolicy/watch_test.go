@@ -74,3 +74,19 @@ func TestPodsStartWithOlderServers(t *testing.T) {
 	defer cancel()
 	must(t, networkpolicy.AwaitPolicies(ctx, api, e, c.pods[0].pod, false))
 }
+
+func TestAnOlderServerLiftsNoPolicy(t *testing.T) {
+	c := newCluster(t)
+	c.apply(t, in+"ingress: []")
+	asked := make(chan struct{}, 100)
+	_, e := watched(t, c, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Forbidden","code":403}`)
+		asked <- struct{}{}
+	})
+	<-asked
+	<-asked // so the first answer has had its effect
+	if e.Sync() == nil {
+		t.Error("the inherited table was replaced")
+	}
+}
