@@ -342,7 +342,7 @@ func TestWhichEndpointsGetTraffic(t *testing.T) {
 		"headless":    {func(s *corev1.Service) { s.Spec.ClusterIP = "None" }, []discoveryv1.Endpoint{ready(one)}, port, ""},
 		"loopback":    {nil, []discoveryv1.Endpoint{at("127.0.0.1", nil)}, webAddr, ""},
 		"link-local":  {nil, []discoveryv1.Endpoint{at("169.254.1.1", nil)}, webAddr, ""},
-		"link-local":  {nil, []discoveryv1.Endpoint{at("169.254.7.7", nil)}, webAddr, ""},
+		"on the link": {nil, []discoveryv1.Endpoint{at("169.254.7.7", nil)}, webAddr, ""},
 		"the node":    {nil, []discoveryv1.Endpoint{at("192.0.2.1", nil)}, webAddr, ""},
 		"its gateway": {nil, []discoveryv1.Endpoint{at("10.42.1.0", nil)}, webAddr, ""},
 		"a service":   {nil, []discoveryv1.Endpoint{at("10.43.0.1", nil)}, webAddr, ""},
