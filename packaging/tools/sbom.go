@@ -38,7 +38,7 @@ func (r *release) documents() (tree, error) {
 		return nil, err
 	}
 	text := []byte("Holt contains the following software. The source of a Go module is available with go mod download NAME@VERSION.\n" +
-		"glibc and libseccomp are Debian's builds, linked statically; their source is at https://snapshot.debian.org.\n" +
+		"glibc and libseccomp are Debian's builds, linked statically; apt-get source NAME=VERSION gives their source.\n" +
 		"To link other versions of them, run make build in Holt's source: https://" + holtModule + "\n")
 	for _, c := range components {
 		if len(c.licences) == 0 {
