@@ -39,7 +39,7 @@ type user struct {
 func parseUsers(htpasswd []byte) (*users, error) {
 	u := &users{byName: map[string]*user{}}
 	var err error
-	for i, line := range strings.Split(string(trimBOM(htpasswd)), "\n") {
+	for i, line := range strings.Split(string(routing.TrimBOM(htpasswd)), "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}

@@ -1,7 +1,6 @@
 package httpproxy
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -66,11 +65,9 @@ func selfSigned() (*tls.Certificate, error) {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
 }
 
-func trimBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff")) }
-
 func certPool(pem string) *x509.CertPool {
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(trimBOM([]byte(pem)))
+	pool.AppendCertsFromPEM(routing.TrimBOM([]byte(pem)))
 	return pool
 }
 

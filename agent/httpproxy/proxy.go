@@ -135,7 +135,7 @@ func (p *Proxy) SetCertificate(key string, certPEM, keyPEM []byte) error {
 		p.certificates.byKey.remove(key)
 		return nil
 	}
-	cert, err := tls.X509KeyPair(trimBOM(certPEM), trimBOM(keyPEM))
+	cert, err := routing.KeyPair(certPEM, keyPEM)
 	if err == nil {
 		p.certificates.byKey.put(key, &cert)
 	}

@@ -1,14 +1,13 @@
 package gateway
 
 import (
-	"bytes"
-	"crypto/tls"
 	"errors"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/routing"
 )
 
 const (
@@ -67,8 +66,7 @@ func (l *lookup) Certificate(name types.NamespacedName) error {
 	}
 	err, known := l.before[s]
 	if !known {
-		file := func(key string) []byte { return bytes.TrimPrefix(s.Data[key], []byte("\ufeff")) } // as the proxy does
-		_, err = tls.X509KeyPair(file(corev1.TLSCertKey), file(corev1.TLSPrivateKeyKey))
+		_, err = routing.KeyPair(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
 	}
 	l.checked[s] = err
 	return err

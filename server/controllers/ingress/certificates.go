@@ -1,8 +1,6 @@
 package ingress
 
 import (
-	"bytes"
-	"crypto/tls"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/routing"
 	"github.com/holt-project/holt/server/acmestate"
 	"github.com/holt-project/holt/server/sitefeed"
 )
@@ -44,8 +43,7 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 }
 
 func certificateProblem(secret *corev1.Secret, hosts []string, now time.Time) string {
-	file := func(key string) []byte { return bytes.TrimPrefix(secret.Data[key], []byte("\ufeff")) }
-	pair, err := tls.X509KeyPair(file(corev1.TLSCertKey), file(corev1.TLSPrivateKeyKey))
+	pair, err := routing.KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
 	switch {
 	case err != nil:
 		return "cannot be used (" + err.Error() + ")"
