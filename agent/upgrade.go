@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/fence"
+	"github.com/holt-project/holt/internal/client"
 	fencing "github.com/holt-project/holt/internal/fence"
 	"github.com/holt-project/holt/internal/upgrade"
 )
@@ -42,7 +43,7 @@ func withUpgrades(process *upgrade.Process, gossipKey []byte, next http.Handler)
 // prepareRestart returns when the agent may stop, after stopping is closed. If the stop belongs to an upgrade, it first
 // keeps the pods from being replaced, and makes new connections wait for the next agent.
 func prepareRestart(ctx context.Context, a *agent, stopping <-chan struct{}) {
-	if !awaitAll(ctx, stopping) || a.Upgrades == nil {
+	if !client.AwaitAll(ctx, stopping) || a.Upgrades == nil {
 		return
 	}
 	select {
@@ -95,22 +96,10 @@ func announceRestart(ctx context.Context, a *agent, downtime time.Duration) erro
 
 // releaseConnections lets the clients in that have waited since the previous agent's prepareRestart.
 func releaseConnections(ctx context.Context, a *agent, proxyFed, dnsFed <-chan struct{}) {
-	if !awaitAll(ctx, proxyFed, dnsFed, a.synced, a.policies.Ready()) {
+	if !client.AwaitAll(ctx, proxyFed, dnsFed, a.synced, a.policies.Ready()) {
 		return
 	}
 	if err := a.network.Release(); err != nil {
 		a.Log.Error("connections to Services may still wait after the restart", "error", err)
 	}
-}
-
-// awaitAll returns false if ctx ends before all channels are closed.
-func awaitAll(ctx context.Context, channels ...<-chan struct{}) bool {
-	for _, c := range channels {
-		select {
-		case <-c:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
 }

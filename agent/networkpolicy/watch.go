@@ -33,7 +33,7 @@ func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...
 		if e.mode.Load() == inherited { // policies exist, so this answer must not lift them
 			e.log.Error("Services wait, because the server gives no NetworkPolicies: upgrade all servers, or delete the table and restart the agent",
 				"table", "inet "+TableName, "error", err)
-		} else if !older && awaitAll(ctx, known...) {
+		} else if !older && client.AwaitAll(ctx, known...) {
 			older = true
 			e.log.Warn("this node enforces no NetworkPolicy until the servers are upgraded", "error", err)
 			e.PoliciesListed()
@@ -44,7 +44,7 @@ func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...
 	policies.Observe(e.SetPolicy)
 	var wg sync.WaitGroup
 	wg.Go(func() { policies.Run(ctx) })
-	if awaitAll(ctx, known...) && awaitAll(ctx, policies.Synced()) {
+	if client.AwaitAll(ctx, known...) && client.AwaitAll(ctx, policies.Synced()) {
 		e.PoliciesListed()
 	}
 	wg.Wait()
@@ -62,7 +62,7 @@ func WatchPeers(ctx context.Context, c *client.Client) func(*Enforcer) (stop fun
 		wg.Go(func() { namespaces.Run(ctx) })
 		wg.Go(func() { peers.Run(ctx) })
 		wg.Go(func() {
-			if awaitAll(ctx, namespaces.Synced(), peers.Synced()) {
+			if client.AwaitAll(ctx, namespaces.Synced(), peers.Synced()) {
 				e.PeersListed()
 			}
 		})
@@ -106,18 +106,6 @@ func listPolicies(ctx context.Context, c *client.Client, namespace, query string
 	var list networkingv1.NetworkPolicyList
 	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(policiesGVR, namespace, "", ""), Query: query}, &list)
 	return list.Items, err
-}
-
-// awaitAll returns false if ctx ends before all channels are closed.
-func awaitAll(ctx context.Context, channels ...<-chan struct{}) bool {
-	for _, c := range channels {
-		select {
-		case <-c:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
 }
 
 func sleep(ctx context.Context, d time.Duration) {

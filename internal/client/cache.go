@@ -280,3 +280,15 @@ func (b *bounded) Read(p []byte) (int, error) {
 func nameOf(o Object) types.NamespacedName {
 	return types.NamespacedName{Namespace: o.GetNamespace(), Name: o.GetName()}
 }
+
+// AwaitAll returns false if ctx ends before all channels are closed, such as those of Synced.
+func AwaitAll(ctx context.Context, channels ...<-chan struct{}) bool {
+	for _, c := range channels {
+		select {
+		case <-c:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
