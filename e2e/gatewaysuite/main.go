@@ -9,10 +9,8 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"regexp"
-	"syscall"
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
@@ -31,13 +29,7 @@ func main() {
 	flag.StringVar(&o.definitions, "definitions", "", "folder of official definitions to apply over the built-in ones")
 	flag.StringVar(&o.version, "version", "dev", "Holt's version, for the report")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, o)
-	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "gatewaysuite:", err)
-		os.Exit(1)
-	}
+	harness.Main("gatewaysuite", func(ctx context.Context) error { return run(ctx, o) })
 }
 
 func run(ctx context.Context, o options) (err error) {

@@ -9,8 +9,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
@@ -28,13 +26,7 @@ const downTimeout = 2 * time.Minute
 var errViolations = errors.New("promises were broken")
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], os.Stdout)
-	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "torture:", err)
-		os.Exit(1)
-	}
+	harness.Main("torture", func(ctx context.Context) error { return run(ctx, os.Args[1:], os.Stdout) })
 }
 
 // settings are the command's flags.

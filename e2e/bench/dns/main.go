@@ -6,11 +6,10 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/holt-project/holt/e2e/bench/figures"
+	"github.com/holt-project/holt/e2e/harness"
 )
 
 var (
@@ -25,13 +24,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: dns [-rounds N] [-for DURATION] [-coredns FILE]")
 		os.Exit(2)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx)
-	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+	harness.Main("dns", run)
 }
 
 func run(ctx context.Context) (err error) {

@@ -6,12 +6,11 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/holt-project/holt/e2e/bench/figures"
+	"github.com/holt-project/holt/e2e/harness"
 )
 
 var (
@@ -29,13 +28,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "-sites, -rounds and -seconds must be 1 or more")
 		os.Exit(2)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx)
-	stop()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+	harness.Main("web", run)
 }
 
 func run(ctx context.Context) error {
