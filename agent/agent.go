@@ -243,7 +243,6 @@ func (a *agent) serve(ctx context.Context, wg *sync.WaitGroup, registrar *node.R
 	run("network", func() error { return a.network.Run(ctx) })
 	a.feedNetwork(ctx, wg)
 	startAnnouncer(ctx, wg, a.cluster, a.Log)
-	wg.Go(func() { serveSCTP(ctx, a) })
 	wg.Go(func() {
 		onChange(ctx, a.wanted, 0, func() {
 			a.pods.Sync()

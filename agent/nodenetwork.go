@@ -43,7 +43,7 @@ func (a *agent) feedNetwork(ctx context.Context, wg *sync.WaitGroup) {
 	wg.Go(func() { releaseConnections(ctx, a, proxyFed, dnsFed) })
 	wg.Go(func() {
 		onChange(ctx, a.nodes, 0, func() {
-			a.proxy.UpdateNodes()
+			a.proxy.UpdateTopology()
 			setPeers(a.network, a.cluster.nodes.List(), a.Log)
 		})
 	})

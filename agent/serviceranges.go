@@ -33,6 +33,8 @@ func feedServiceRanges(ctx context.Context, wg *sync.WaitGroup, a *agent) {
 				a.Log.Error("a service range is not served", "error", err)
 				a.cluster.recordNode(corev1.EventTypeWarning, "ServiceRangeNotServed", err.Error())
 			}
+			a.proxy.UpdateTopology()
+			a.hostPorts.raise()
 		})
 	})
 }

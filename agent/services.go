@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/proxy/sctp"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/servicefeed"
 )
@@ -14,11 +15,13 @@ import (
 // startProxy needs the node's network and its DNS server.
 func startProxy(a *agent) (*proxy.Proxy, error) {
 	g := a.grant.Cluster
+	nat := sctp.New(sctp.Config{PodCIDRs: dualstack.PodSubnets(a.node), Transact: a.network.Transact})
+	a.network.KeepTable("holt-sctp", nat.Ensure)
 	return proxy.Start(proxy.Config{
-		Node: a.Name, NodeIPs: a.nodeIPs, PodCIDRs: dualstack.PodSubnets(a.node), ClusterCIDRs: g.ClusterCIDRs(), ServiceCIDRs: g.ServiceCIDRs(),
+		Node: a.Name, NodeIPs: a.nodeIPs, PodCIDRs: dualstack.PodSubnets(a.node), ClusterCIDRs: g.ClusterCIDRs(),
 		Nodes: a.cluster.nodes.List, Secret: a.grant.GossipKey,
 		Permits: a.policies.Permits, Changed: a.policies.SetDestination,
-		Interceptor: a.network, DNS: a.dns, DNSAddr: netip.AddrPortFrom(g.DNS, 53),
+		Interceptor: a.network, Translate: nat.Set, DNS: a.dns, DNSAddr: netip.AddrPortFrom(g.DNS, 53),
 	}, a.Log)
 }
 
@@ -31,7 +34,7 @@ func feedProxy(ctx context.Context, wg *sync.WaitGroup, a *agent, fed func()) {
 		case <-ctx.Done():
 			return
 		}
-		a.proxy.UpdateNodes()
+		a.proxy.UpdateTopology()
 		a.cluster.feed.Follow(ctx, func(changed []servicefeed.Entry) {
 			a.client.SetServers(a.cluster.servers(slices.Concat(a.grant.Servers, a.Join)))
 			a.proxy.Update(changed)

@@ -39,7 +39,7 @@ func (b *builder) build() {
 	b.service.reserved = slices.DeleteFunc(loadbalancer.Announced(s), func(ip netip.Addr) bool { return !b.isFree(ip) })
 	for _, text := range slices.Compact(append([]string{s.Spec.ClusterIP}, s.Spec.ClusterIPs...)) {
 		clusterIP, ok := b.cfg.parseAddr(text)
-		if !ok || !b.cfg.ServiceCIDRs.Contains(clusterIP) && !b.isFree(clusterIP) {
+		if !ok || !b.cfg.isClusterIP(clusterIP) && !b.isFree(clusterIP) {
 			continue
 		}
 		localReady := map[netip.Addr]bool{}
@@ -127,7 +127,7 @@ func (b *builder) add(r route, kind routeKind, ip netip.Addr, port int32) {
 // isFree reports whether a Service may capture an address. Capturing a server's address would cut the agent off for good.
 func (b *builder) isFree(ip netip.Addr) bool {
 	b.service.namesHosts = true
-	return !b.topology.nodes[ip] && !b.topology.servers[ip] && !b.cfg.ClusterCIDRs.Contains(ip) && !b.cfg.ServiceCIDRs.Contains(ip)
+	return !b.topology.nodes[ip] && !b.topology.servers[ip] && !b.cfg.ClusterCIDRs.Contains(ip) && !b.cfg.isClusterIP(ip)
 }
 
 func (b *builder) balancer(key portKey) *balancer {

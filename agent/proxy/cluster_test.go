@@ -67,15 +67,15 @@ func newHost(t *testing.T, ns *nstest.NS, number int, change func(*proxy.Config)
 	cfg := proxy.Config{
 		Node: node.Name, NodeIPs: dualstack.NodeAddrs(node), PodCIDRs: dualstack.PodSubnets(node),
 		ClusterCIDRs: dualstack.Prefixes{netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("fd42::/56")},
-		ServiceCIDRs: dualstack.Prefixes{netip.MustParsePrefix("10.43.0.0/16"), netip.MustParsePrefix("fd43::/112")},
 		Nodes:        allNodes, Secret: []byte(secret), Loops: 2, Enter: ns.Do,
 	}
 	h := &host{NS: ns, name: cfg.Node, ip: cfg.NodeIPs[0], cfg: cfg}
 	h.Address(t, "up0", netip.PrefixFrom(cfg.NodeIPs[1], 64))
 	err := h.Do(func() (err error) {
 		h.net, err = network.Setup(t.Context(), network.Config{
-			Node: h.name, NodeIPs: cfg.NodeIPs, PodCIDRs: cfg.PodCIDRs, ClusterCIDRs: cfg.ClusterCIDRs, ServiceCIDRs: cfg.ServiceCIDRs,
-			StateDir: t.TempDir(),
+			Node: h.name, NodeIPs: cfg.NodeIPs, PodCIDRs: cfg.PodCIDRs, ClusterCIDRs: cfg.ClusterCIDRs,
+			ServiceCIDRs: dualstack.Prefixes{netip.MustParsePrefix("10.43.0.0/16"), netip.MustParsePrefix("fd43::/112")},
+			StateDir:     t.TempDir(),
 		}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 		return err
 	})

@@ -23,6 +23,9 @@ func (c *Config) subnetOf(ip netip.Addr) netip.Prefix {
 	return netip.PrefixFrom(ip, c.PodCIDRs.For(ip).Bits()).Masked()
 }
 
+// isClusterIP reports whether an address lies in one of the ranges of Services.
+func (c *Config) isClusterIP(ip netip.Addr) bool { return c.Interceptor.ServiceRanges().Contains(ip) }
+
 // isInside reports whether a client is this node or one of its pods.
 func (c *Config) isInside(client netip.Addr) bool {
 	return c.PodCIDRs.Contains(client) || slices.Contains(c.NodeIPs, client)
@@ -35,7 +38,7 @@ func (c *Config) clientOf(from, to netip.AddrPort) (netip.Addr, bool) {
 	switch {
 	case ip == c.gateway(ip):
 		return c.NodeIPs.For(ip), from.Port() > lastPort || from.Port() < firstPort
-	case ip.IsLoopback(), ip == to.Addr(), c.ServiceCIDRs.Contains(ip):
+	case ip.IsLoopback(), ip == to.Addr(), c.isClusterIP(ip):
 		return c.NodeIPs.For(ip), true
 	}
 	return ip, true

@@ -17,5 +17,6 @@
 //   - No Service captures the address of a pod, a server or another node.
 //   - A UDP client keeps its backend until a minute passes without a datagram, or the backend stops serving.
 //
-// TCP and UDP are carried, over IPv4 and IPv6. All methods of Proxy may be called concurrently.
+// TCP and UDP are carried, over IPv4 and IPv6. SCTP routes go to package sctp.
+// All methods of Proxy may be called concurrently.
 package proxy

@@ -82,7 +82,7 @@ func (b *builder) target(e *discoveryv1.Endpoint) (netip.Addr, bool) {
 	}
 	ip, ok := b.cfg.parseAddr(e.Addresses[0])
 	switch {
-	case !ok || b.cfg.ServiceCIDRs.Contains(ip):
+	case !ok || b.cfg.isClusterIP(ip):
 		return ip, false
 	case b.cfg.ClusterCIDRs.Contains(ip):
 		return ip, ip != b.cfg.subnetOf(ip).Addr() // a subnet's first address is its node's

@@ -80,7 +80,7 @@ func (c *Config) hostPorts(pod *corev1.Pod) []hostPort {
 		for _, nodeIP := range c.NodeIPs {
 			ip, err := netip.ParseAddr(cmp.Or(port.HostIP, dualstack.Unspecified(nodeIP).String()))
 			// The service range is local to the node too, and no pod may take the traffic of a Service or of DNS.
-			if ip = ip.Unmap().WithZone(""); err == nil && ip.Is4() == nodeIP.Is4() && !c.ServiceCIDRs.Contains(ip) {
+			if ip = ip.Unmap().WithZone(""); err == nil && ip.Is4() == nodeIP.Is4() && !c.isClusterIP(ip) {
 				out = append(out, hostPort{destination{proto, netip.AddrPortFrom(ip, uint16(port.HostPort))}, uint16(port.ContainerPort)})
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/nstest"
 )
 
@@ -121,4 +122,23 @@ func TestHostPortOfANodesListenerIsRefused(t *testing.T) {
 			t.Errorf("%+v: got %q, %q", c, reason, message)
 		}
 	}
+}
+
+func TestAnAddedServiceRangeIsGuarded(t *testing.T) {
+	h, _ := oneHost(t, nil)
+	client, server := h.pod(t, "client"), h.pod(t, "server")
+	server.serveNames(t)
+	h.update(service(func(s *corev1.Service) { s.Spec.ExternalIPs = []string{"10.44.0.7"} }), server)
+	wantAnswer(t, client.NS, "10.44.0.7:80", server.saw(client.addr))
+
+	if err := h.net.SetServiceRanges(dualstack.ValidPrefixes("10.44.0.0/16"), nil); err != nil {
+		t.Fatal(err)
+	}
+	h.proxy.UpdateTopology()
+	h.proxy.UpdateHostPorts([]*corev1.Pod{{Spec: corev1.PodSpec{Containers: []corev1.Container{{
+		Ports: []corev1.ContainerPort{{HostIP: "10.44.0.8", HostPort: 80, ContainerPort: 8080}}}}}}}, map[string]dualstack.Addrs{"": {server.addr}})
+	wantRefused(t, client.NS, "10.44.0.7:80")
+	wantRefused(t, client.NS, "10.44.0.8:80")
+	h.update(service(nil), &pod{addr: netip.MustParseAddr("10.44.0.9"), host: h})
+	wantRefused(t, client.NS, webAddr)
 }

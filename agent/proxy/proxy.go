@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/proxy/sctp"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -28,6 +29,7 @@ type Interceptor interface {
 	Intercept(protocol uint8, add, remove []netip.AddrPort) error
 	Expose(protocol uint8, set map[netip.AddrPort][]netip.Prefix, remove []netip.AddrPort) error
 	Reserve(add, remove []netip.Addr) error
+	ServiceRanges() dualstack.Prefixes
 }
 
 // DNS is the cluster's name server. *dns.Server implements it.
@@ -45,13 +47,15 @@ type Config struct {
 	Node    string
 	NodeIPs dualstack.Addrs
 	// PodCIDRs are this node's parts of ClusterCIDRs, which hold all pods.
-	PodCIDRs, ClusterCIDRs, ServiceCIDRs dualstack.Prefixes
-	// Nodes returns all nodes. See UpdateNodes. It may be nil.
+	PodCIDRs, ClusterCIDRs dualstack.Prefixes
+	// Nodes returns all nodes. See UpdateTopology. It may be nil.
 	Nodes func() []*corev1.Node
 	// Secret is known to the cluster's machines only. Without it the proxy has no tunnels.
 	Secret []byte
 	// Interceptor is required.
 	Interceptor Interceptor
+	// Translate gets all SCTP routes at the first Update, and after each change of one. It may be nil.
+	Translate func([]sctp.Route) error
 	// DNS gets the traffic to DNSAddr, even if a Service has that address. Both may be zero.
 	DNS     DNS
 	DNSAddr netip.AddrPort
@@ -81,6 +85,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Permits == nil {
 		c.Permits = func(netip.Addr, uint8, netip.AddrPort) bool { return true }
+	}
+	if c.Translate == nil {
+		c.Translate = func([]sctp.Route) error { return nil }
 	}
 	if c.Loops <= 0 {
 		c.Loops = DefaultLoops()
@@ -128,7 +135,7 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 	p := &Proxy{log: log, cancel: cancel, services: map[types.NamespacedName]*service{}, reserved: map[netip.Addr]int{}}
 	p.dataPath = dataPath{
 		cfg:      cfg,
-		table:    table{cfg: &p.cfg, routes: map[destination][]*route{}},
+		table:    table{cfg: &p.cfg, routes: map[destination][]*route{}, nat: natRoutes{cfg: &p.cfg, routes: map[destination]*route{}}},
 		dialer:   dialer{cfg: &p.cfg, table: &p.table},
 		tunnels:  tunnels{cfg: &p.cfg, dialer: &p.dialer, key: tunnelKey(cfg.Secret), probes: p.newHandlers(ctx, maxProbes), log: log},
 		failures: failures{until: map[destination]time.Duration{}},
@@ -138,7 +145,7 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 	p.tunnels.stats.name.Name = "(tunnel)"
 	p.dialer.port.Store(rand.Uint32())
 	p.healthChecks = p.newHandlers(ctx, maxHealthChecks)
-	p.UpdateNodes()
+	p.UpdateTopology()
 	if err := p.listen(ctx); err != nil {
 		p.Close()
 		return nil, fmt.Errorf("proxy: %w", err)

@@ -207,7 +207,7 @@ func TestTrafficStaysNear(t *testing.T) {
 			a.Hints, b.Hints = c.near, c.far
 			h.set(service(nil), slice(a, b))
 			nodes[0].Labels = map[string]string{corev1.LabelTopologyZone: c.zone}
-			h.proxy.UpdateNodes()
+			h.proxy.UpdateTopology()
 			seen := map[string]bool{}
 			for range 4 {
 				got, err := ask(t, client.NS, webAddr)

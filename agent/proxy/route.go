@@ -17,22 +17,23 @@ type protocol uint8
 const (
 	tcp protocol = unix.IPPROTO_TCP
 	udp protocol = unix.IPPROTO_UDP
+	// sctpNAT has routes like the others, but the kernel carries it.
+	sctpNAT protocol = unix.IPPROTO_SCTP
 )
 
 func (p protocol) String() string {
-	if p == udp {
-		return "UDP"
-	}
-	return "TCP"
+	return map[protocol]string{tcp: "TCP", udp: "UDP", sctpNAT: "SCTP"}[p]
 }
 
-// protocolOf returns false for a protocol that the proxy does not carry.
+// protocolOf returns false for an unknown protocol.
 func protocolOf(p corev1.Protocol) (protocol, bool) {
 	switch p {
 	case "", corev1.ProtocolTCP:
 		return tcp, true
 	case corev1.ProtocolUDP:
 		return udp, true
+	case corev1.ProtocolSCTP:
+		return sctpNAT, true
 	}
 	return 0, false
 }

@@ -3,6 +3,7 @@ package proxy
 import (
 	"maps"
 	"net/netip"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -28,6 +29,7 @@ type service struct {
 type topology struct {
 	zone           string // of this node
 	nodes, servers map[netip.Addr]bool
+	serviceRanges  dualstack.Prefixes
 }
 
 // Update takes the Services that have changed.
@@ -43,6 +45,7 @@ func (p *Proxy) Update(changed []servicefeed.Entry) {
 			p.rebuild(p.entries(false))
 		}
 	}
+	p.table.nat.complete = true
 	p.rebuild(changed)
 }
 
@@ -60,12 +63,12 @@ func endpointAddrs(e servicefeed.Entry) map[netip.Addr]bool {
 	return addrs
 }
 
-// UpdateNodes reads Config.Nodes again.
-func (p *Proxy) UpdateNodes() {
+// UpdateTopology reads Config.Nodes and the ranges of Services again. UpdateHostPorts must follow a change of the ranges.
+func (p *Proxy) UpdateTopology() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
 	old, nodes := p.topology, p.cfg.Nodes()
-	p.topology.nodes = map[netip.Addr]bool{}
+	p.topology.nodes, p.topology.serviceRanges = map[netip.Addr]bool{}, p.cfg.Interceptor.ServiceRanges()
 	for _, ip := range p.cfg.NodeIPs {
 		p.topology.nodes[ip] = true
 	}
@@ -78,8 +81,9 @@ func (p *Proxy) UpdateNodes() {
 		}
 	}
 	p.tunnels.setNodes(nodes)
-	if moved := old.zone != p.topology.zone; moved || !maps.Equal(old.nodes, p.topology.nodes) {
-		p.rebuild(p.entries(moved))
+	all := old.zone != p.topology.zone || !slices.Equal(old.serviceRanges, p.topology.serviceRanges)
+	if all || !maps.Equal(old.nodes, p.topology.nodes) {
+		p.rebuild(p.entries(all))
 	}
 }
 

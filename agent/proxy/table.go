@@ -12,6 +12,7 @@ import (
 // table finds the route of a destination, and keeps the Interceptor in step.
 type table struct {
 	cfg *Config
+	nat natRoutes
 
 	mu     sync.RWMutex             // never held while the kernel is asked
 	routes map[destination][]*route // ordered by compareRoutes; the lists are immutable
@@ -23,7 +24,7 @@ func (t *table) find(to destination) *route {
 	defer t.mu.RUnlock()
 	addr := to.addr.Addr()
 	r := first(t.routes[to])
-	if r == nil && !t.cfg.ServiceCIDRs.Contains(addr) || r != nil && r.kind > hostPortRoute && slices.Contains(t.cfg.NodeIPs, addr) {
+	if r == nil && !t.cfg.isClusterIP(addr) || r != nil && r.kind > hostPortRoute && slices.Contains(t.cfg.NodeIPs, addr) {
 		if all := t.routes[destination{to.protocol, netip.AddrPortFrom(dualstack.Unspecified(addr), to.addr.Port())}]; all != nil {
 			return all[0]
 		}
@@ -73,6 +74,10 @@ func (t *table) replace(old, now []*route) error {
 	changes := map[protocol]*kernelChange{tcp: {}, udp: {}}
 	for to, routes := range next {
 		slices.SortStableFunc(routes, compareRoutes)
+		if to.protocol == sctpNAT {
+			t.nat.set(to, first(routes))
+			continue
+		}
 		changes[to.protocol].add(to.addr, t.routes[to], routes)
 		if backends := first(routes).reachable(); t.cfg.Changed != nil && !slices.Equal(backends, first(t.routes[to]).reachable()) {
 			t.cfg.Changed(uint8(to.protocol), to.addr, backends)
@@ -93,7 +98,7 @@ func (t *table) replace(old, now []*route) error {
 	for proto, c := range changes {
 		err = errors.Join(err, t.cfg.Interceptor.Intercept(uint8(proto), c.intercept, nil))
 	}
-	return err
+	return errors.Join(err, t.nat.flush())
 }
 
 // kernelChange collects the Interceptor's arguments for one protocol.

@@ -66,6 +66,6 @@ func TestTunnelIsOnlyBetweenNewAgents(t *testing.T) {
 	wantReset(t, outside, "10.42.1.0:72")
 	b.awaitMetric(t, "connections_total  (tunnel)", 0)
 	nodes = allNodes()
-	a.proxy.UpdateNodes()
+	a.proxy.UpdateTopology()
 	wantAnswer(t, outside, nodePortAddr, far.saw(outsideIP))
 }

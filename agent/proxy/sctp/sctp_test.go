@@ -15,7 +15,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/holt-project/holt/agent/network"
-	"github.com/holt-project/holt/agent/sctp"
+	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/proxy/sctp"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/nstest"
 	"github.com/holt-project/holt/internal/servicefeed"
@@ -112,17 +113,21 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	clusterIP, nodePort, balancer := netip.AddrPortFrom(services.Addr().Next(), 80), netip.AddrPortFrom(node.ip, 30080), netip.AddrPortFrom(outside.ip.Next(), 80)
 	outsideNS.Shell(t, "ip route add "+balancer.Addr().String()+" via "+node.ip.String())
 	must(t, n.Reserve([]netip.Addr{balancer.Addr()}, nil))
-	s := &corev1.Service{Spec: corev1.ServiceSpec{ClusterIPs: []string{clusterIP.Addr().String()}, LoadBalancerSourceRanges: []string{nodeAddress},
+	s := &corev1.Service{Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer, ClusterIP: clusterIP.Addr().String(), LoadBalancerSourceRanges: []string{nodeAddress},
 		Ports: []corev1.ServicePort{{Protocol: corev1.ProtocolSCTP, Port: 80, NodePort: 30080}}}}
 	s.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: balancer.Addr().String()}}
 
-	table, id := sctp.New(sctp.Config{Node: "n", PodCIDRs: pods, Transact: n.Transact}), byte(0)
+	table, id := sctp.New(sctp.Config{PodCIDRs: pods, Transact: n.Transact}), byte(0)
+	p, err := proxy.Start(proxy.Config{Node: "n", NodeIPs: dualstack.Addrs{node.ip}, PodCIDRs: pods, ClusterCIDRs: pods,
+		Interceptor: n, Translate: table.Set, Enter: nodeNS.Do}, slog.New(slog.NewTextHandler(t.Output(), nil)))
+	must(t, err)
+	defer p.Close()
 	expect := func(what string, from host, to netip.AddrPort, backend, seenAs host) {
 		t.Helper()
-		must(t, table.Update([]servicefeed.Entry{{Service: s, Slices: []*discoveryv1.EndpointSlice{{
+		p.Update([]servicefeed.Entry{{Service: s, Slices: []*discoveryv1.EndpointSlice{{
 			AddressType: discoveryv1.AddressType(dualstack.Family(node.ip)),
 			Ports:       []discoveryv1.EndpointPort{{Protocol: new(corev1.ProtocolSCTP), Port: new(int32(backendPort))}},
-			Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{backend.ip.String()}, NodeName: new(map[host]string{server: "n"}[backend])}}}}}}))
+			Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{backend.ip.String()}, NodeName: new(map[host]string{server: "n"}[backend])}}}}}})
 		tries := 1
 		if id++; seenAs.ip.IsValid() {
 			tries = 150
@@ -139,6 +144,12 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	expect("load balancer from the node", node, balancer, server, node)
 	expect("outside the source ranges", client, balancer, server, host{})
 	expect("backend elsewhere", outside, nodePort, outside, node)
+	expect("the node as a backend", client, clusterIP, node, host{})
+	p.UpdateHostPorts([]*corev1.Pod{{Spec: corev1.PodSpec{Containers: []corev1.Container{{
+		Ports: []corev1.ContainerPort{{Protocol: corev1.ProtocolSCTP, HostPort: 99, ContainerPort: backendPort}}}}}}}, map[string]dualstack.Addrs{"": {server.ip}})
+	expect("host port", outside, netip.AddrPortFrom(node.ip, 99), server, outside)
+	expect("host port on another address", outside, netip.AddrPortFrom(balancer.Addr(), 99), server, host{})
+	p.UpdateHostPorts(nil, nil)
 	s.Spec.ExternalTrafficPolicy, s.Spec.SessionAffinity = corev1.ServiceExternalTrafficPolicyLocal, corev1.ServiceAffinityClientIP
 	expect("policy Local, backend elsewhere", outside, nodePort, outside, host{})
 	expect("policy Local", outside, nodePort, server, outside)
@@ -154,7 +165,7 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 		}))
 	}
 	expect("after a repair", client, clusterIP, server, client)
-	must(t, table.Update([]servicefeed.Entry{{}}))
+	p.Update([]servicefeed.Entry{{}})
 	if tables := nodeNS.Shell(t, "nft list tables"); strings.Contains(tables, "sctp") {
 		t.Errorf("left without a Service: %s", tables)
 	}

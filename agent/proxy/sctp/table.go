@@ -1,7 +1,7 @@
 package sctp
 
 import (
-	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 	"sync"
@@ -9,53 +9,49 @@ import (
 	"github.com/google/nftables"
 
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
+
+// Route is a destination that clients dial, with its backends.
+type Route struct {
+	// To may have the unspecified address, which matches every address.
+	To netip.AddrPort
+	// IfLocal limits the route to addresses that are local to the node.
+	IfLocal bool
+	// Sources are the permitted clients. Without sources all clients are permitted.
+	Sources []netip.Prefix
+	// Backends serve clients on other machines, and Inside serves the node and its pods.
+	Backends, Inside []netip.AddrPort
+	Sticky           bool
+}
 
 // Config describes the node.
 type Config struct {
-	Node     string
 	PodCIDRs dualstack.Prefixes
 	// Transact sends what build queues as one transaction.
 	Transact func(build func(*nftables.Conn) error) error
 }
 
-// Table keeps the kernel's table equal to the Services.
+// Table keeps the kernel's table equal to the routes.
 type Table struct {
 	cfg Config
 
-	mu       sync.Mutex
-	services map[string][]service // nil until the first Update, so an earlier agent's table serves until then
-	chains   []*chain
-	failed   bool // the last write
+	mu     sync.Mutex
+	routes *[]Route // nil until the first Set
+	chains []*chain
+	failed bool // the last write
 }
 
 // New returns a Table that has not touched the kernel yet.
 func New(cfg Config) *Table { return &Table{cfg: cfg} }
 
-// Update takes changed Services. The first call must have all Services.
-func (t *Table) Update(changed []servicefeed.Entry) error {
+// Set replaces all routes. The first route that matches a packet takes it. After an error, Ensure completes the change.
+func (t *Table) Set(routes []Route) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	dirty := t.services == nil
-	if dirty {
-		t.services = map[string][]service{}
-	}
-	for _, entry := range changed {
-		name, next := entry.Name.String(), t.cfg.servicesOf(entry)
-		dirty = dirty || !reflect.DeepEqual(t.services[name], next)
-		if t.services[name] = next; next == nil {
-			delete(t.services, name)
-		}
-	}
-	if !dirty {
+	if reflect.DeepEqual(t.routes, &routes) {
 		return nil
 	}
-	var all []service
-	for _, name := range slices.Sorted(maps.Keys(t.services)) {
-		all = append(all, t.services[name]...)
-	}
-	t.chains = ruleset(all)
+	t.routes, t.chains = &routes, ruleset(routes, t.cfg.PodCIDRs)
 	return t.write()
 }
 

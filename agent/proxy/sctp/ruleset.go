@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/firewall"
 )
 
@@ -34,29 +35,25 @@ func natChain(name string, hook *nftables.ChainHook, priority *nftables.ChainPri
 
 func (c *chain) add(parts ...[]expr.Any) { c.rules = append(c.rules, slices.Concat(parts...)) }
 
-// ruleset returns the chains, each after the chains that it refers to. Cluster IPs are matched first, so that an
-// externalIP cannot take one over.
-func ruleset(services []service) (chains []*chain) {
-	if len(services) == 0 {
+// ruleset returns the chains, each after the chains that it refers to.
+func ruleset(routes []Route, subnets dualstack.Prefixes) (chains []*chain) {
+	if len(routes) == 0 {
 		return nil
 	}
-	internal, external, masquerade := newChain("cluster_ips"), newChain("external"), newChain("sources")
-	for i, s := range services {
-		all, here := balance(fmt.Sprint("all_", i), s.all, s.sticky), balance(fmt.Sprint("here_", i), s.here, s.sticky)
-		chains = append(chains, all, here)
-		for _, f := range s.frontends {
-			if f.external {
-				external.addFrontend(f, s.subnet, all, here)
-			} else {
-				internal.addFrontend(f, s.subnet, all, here)
-			}
-		}
-		masquerade.addMasquerade(s)
+	destinations, masquerade := newChain("destinations"), newChain("sources")
+	var backends []netip.AddrPort
+	for i, r := range routes {
+		outside, inside := balance(fmt.Sprint("outside_", i), r.Backends, r.Sticky), balance(fmt.Sprint("inside_", i), r.Inside, r.Sticky)
+		chains, backends = append(chains, outside, inside), append(append(backends, r.Backends...), r.Inside...)
+		destinations.addRoute(r, subnets.For(r.To.Addr()), outside, inside)
 	}
-	internal.add(goTo(external))
-	return append(chains, external, internal, masquerade,
-		natChain("prerouting", nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, internal),
-		natChain("output", nftables.ChainHookOutput, nftables.ChainPriorityNATDest, internal),
+	slices.SortFunc(backends, netip.AddrPort.Compare)
+	for _, b := range slices.Compact(backends) {
+		masquerade.addMasquerade(b, subnets.For(b.Addr()))
+	}
+	return append(chains, destinations, masquerade,
+		natChain("prerouting", nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, destinations),
+		natChain("output", nftables.ChainHookOutput, nftables.ChainPriorityNATDest, destinations),
 		natChain("postrouting", nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, masquerade))
 }
 
@@ -83,47 +80,39 @@ func balance(name string, backends []netip.AddrPort, sticky bool) *chain {
 	return c
 }
 
-func (c *chain) addFrontend(f frontend, subnet netip.Prefix, all, here *chain) {
-	match := matchDestination(f.at)
-	if f.ifOwn || f.at.Addr().IsUnspecified() {
+func (c *chain) addRoute(r Route, subnet netip.Prefix, outside, inside *chain) {
+	match := matchDestination(r.To)
+	if r.IfLocal {
 		match = append(match, &expr.Fib{Register: 1, FlagDADDR: true, ResultADDRTYPE: true}, equals(unix.RTN_LOCAL))
 	}
 	serve := func(from []expr.Any) {
-		if !f.local {
-			c.add(match, from, goTo(all))
-			return
-		}
-		if f.external { // the external policy does not hold for the node and its pods
-			c.add(match, from, firewall.MatchSource(is, subnet), goTo(all))
-			c.add(match, from, matchFromNode(), goTo(all))
-		}
-		c.add(match, from, goTo(here))
+		c.add(match, from, firewall.MatchSource(is, subnet), goTo(inside))
+		c.add(match, from, matchFromNode(), goTo(inside))
+		c.add(match, from, goTo(outside))
 	}
-	if len(f.sources) == 0 {
+	if len(r.Sources) == 0 {
 		serve(nil)
 		return
 	}
-	for _, text := range f.sources {
-		if p, err := netip.ParsePrefix(text); err == nil && p.Addr().Is4() == f.at.Addr().Is4() {
-			serve(firewall.MatchSource(is, p.Masked()))
+	for _, p := range r.Sources {
+		if p.Addr().Is4() == r.To.Addr().Is4() {
+			serve(firewall.MatchSource(is, p))
 		}
 	}
 	c.add(match, drop())
 }
 
 // addMasquerade hides the client where the backend's answers would bypass this node.
-func (c *chain) addMasquerade(s service) {
+func (c *chain) addMasquerade(backend netip.AddrPort, subnet netip.Prefix) {
 	const translated = 0x20 // IPS_DST_NAT
 	hide := []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeySTATUS},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binaryutil.NativeEndian.PutUint32(translated), Xor: make([]byte, 4)},
 		equals(translated), &expr.Masq{}}
-	for _, b := range slices.Concat(s.all, s.here) {
-		client := firewall.MatchSource(isNot, s.subnet)
-		if s.subnet.Contains(b.Addr()) {
-			client = firewall.MatchSource(is, single(b.Addr())) // the pod reaches itself
-		}
-		c.add(matchDestination(b), client, hide)
+	client := firewall.MatchSource(isNot, subnet)
+	if subnet.Contains(backend.Addr()) {
+		client = firewall.MatchSource(is, single(backend.Addr())) // the pod reaches itself
 	}
+	c.add(matchDestination(backend), client, hide)
 }
 
 func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
