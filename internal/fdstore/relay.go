@@ -59,36 +59,32 @@ func (r *Relay) Run(ready func()) {
 		if err != nil {
 			return
 		}
-		files, trusted := parseControl(control[:controlLen])
+		fds, trusted := parseControl(control[:controlLen])
 		switch message := string(text[:n]); {
 		case !trusted: // every user can send to an abstract socket
-		case strings.HasPrefix(message, putPrefix) && len(files) == 1:
-			r.set(message[len(putPrefix):], files[0])
+		case strings.HasPrefix(message, putPrefix) && len(fds) == 1:
+			r.set(message[len(putPrefix):], os.NewFile(uintptr(fds[0]), "stored socket"))
 			continue
 		case strings.HasPrefix(message, removePrefix):
 			r.set(message[len(removePrefix):], nil)
 		case strings.HasPrefix(message, "READY=1"):
 			ready()
 		}
-		for _, f := range files {
-			_ = f.Close() // never used
-		}
+		Bundle{FDs: fds}.Close()
 	}
 }
 
-// parseControl returns a message's files, and whether its sender has this process's user.
-func parseControl(control []byte) (files []*os.File, trusted bool) {
+// parseControl returns a message's descriptors, and whether its sender has this process's user.
+func parseControl(control []byte) (all []int, trusted bool) {
 	messages, _ := unix.ParseSocketControlMessage(control) // the kernel wrote them
 	for _, m := range messages {
 		if sender, err := unix.ParseUnixCredentials(&m); err == nil {
 			trusted = int(sender.Uid) == os.Getuid()
 		}
 		fds, _ := unix.ParseUnixRights(&m) // fails for the credentials
-		for _, fd := range fds {
-			files = append(files, os.NewFile(uintptr(fd), "stored socket"))
-		}
+		all = append(all, fds...)
 	}
-	return files, trusted
+	return all, trusted
 }
 
 // set replaces or, with nil, removes a file. If systemd is not reached, the file only outlives the child.

@@ -1,0 +1,99 @@
+package fdstore
+
+import (
+	"errors"
+	"io"
+	"math"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// fdsPerMessage is the kernel's SCM_MAX_FD.
+	fdsPerMessage = 253
+	// bundleBuffer has room for the messages of several million descriptors.
+	bundleBuffer = 32 << 20
+)
+
+// Bundle is any number of descriptors with their description. It takes one place in the store.
+//
+// A stored bundle is a Unix socket whose unread messages carry the descriptors. The first is a memory file with Data.
+type Bundle struct {
+	Data []byte
+	FDs  []int
+}
+
+// Close closes this process's copies of the descriptors.
+func (b Bundle) Close() {
+	for _, fd := range b.FDs {
+		_ = unix.Close(fd) // sockets report nothing here
+	}
+}
+
+// PutBundle stores copies of the bundle's descriptors. The caller still closes the bundle.
+func PutBundle(name string, b Bundle) error {
+	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
+	if err != nil {
+		return err
+	}
+	data := os.NewFile(uintptr(fd), name)
+	defer data.Close()
+	if _, err := data.Write(b.Data); err != nil {
+		return err
+	}
+	// Other kinds of sockets report a hang-up when the sender closes, and systemd then drops them.
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	sender, receiver := ends[0], os.NewFile(uintptr(ends[1]), name)
+	defer unix.Close(sender)
+	defer receiver.Close()
+	_ = unix.SetsockoptInt(sender, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, bundleBuffer) // only root may; a full buffer fails below
+	for fds := range slices.Chunk(append([]int{fd}, b.FDs...), fdsPerMessage) {
+		if err := unix.Sendmsg(sender, []byte{0}, unix.UnixRights(fds...), nil, unix.MSG_DONTWAIT); err != nil {
+			return err
+		}
+	}
+	return Put(name, receiver)
+}
+
+// OpenBundle empties a file that Take has returned, closes it, and removes it from the store.
+func OpenBundle(file *os.File) (b Bundle, err error) {
+	defer file.Close()
+	b.FDs, err = receiveAll(int(file.Fd()))
+	_ = Remove(file.Name()) // an empty bundle that stays holds nothing open
+	if err == nil && len(b.FDs) == 0 {
+		err = errors.New("an earlier process has emptied the bundle")
+	}
+	if err == nil {
+		data := os.NewFile(uintptr(b.FDs[0]), file.Name())
+		defer data.Close()
+		b.FDs = b.FDs[1:]
+		b.Data, err = io.ReadAll(io.NewSectionReader(data, 0, math.MaxInt64))
+	}
+	if err != nil {
+		b.Close()
+		return Bundle{}, err
+	}
+	return b, nil
+}
+
+// receiveAll returns the descriptors of all waiting messages, with an error too.
+func receiveAll(socket int) (all []int, err error) {
+	control := make([]byte, unix.CmsgSpace(4*fdsPerMessage))
+	for {
+		_, size, flags, _, err := unix.Recvmsg(socket, []byte{0}, control, unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
+		if errors.Is(err, unix.EAGAIN) {
+			return all, nil
+		} else if err != nil {
+			return all, err
+		}
+		fds, _ := parseControl(control[:size])
+		if all = append(all, fds...); flags&unix.MSG_CTRUNC != 0 {
+			return all, unix.EMFILE
+		}
+	}
+}
