@@ -182,7 +182,7 @@ func (a *agent) run(ctx context.Context) error {
 // close gives back what was opened. Pods and their network stay.
 func (a *agent) close() {
 	if a.proxy != nil {
-		a.proxy.Close()
+		handOverProxy(a)
 	}
 	if a.network != nil {
 		a.network.Close()

@@ -18,9 +18,11 @@ import (
 
 // openNetwork prepares the node's network, and starts the proxy with the DNS server behind it.
 func (a *agent) openNetwork(ctx context.Context) (err error) {
-	g := a.grant.Cluster
+	g, inherited := a.grant.Cluster, inheritProxy(a)
+	defer inherited.Close()
 	if a.network, err = network.Setup(ctx, network.Config{Node: a.Name, NodeIPs: a.nodeIPs, PodCIDRs: dualstack.PodSubnets(a.node),
 		ClusterCIDRs: g.ClusterCIDRs(), ServiceCIDRs: g.ServiceCIDRs(), StateDir: a.data("network"), Overlay: a.Overlay,
+		Inherit:          inherited != nil,
 		WireGuardKey:     a.wireGuardKey,
 		AddressesChanged: a.hostPorts.raise,
 		Warn:             func(reason, message string) { a.cluster.recordNode(corev1.EventTypeWarning, reason, message) },
@@ -29,18 +31,21 @@ func (a *agent) openNetwork(ctx context.Context) (err error) {
 	}
 	a.dns = dns.New(dns.Config{Addr: g.DNS, Domain: g.Domain, SettingsWait: dnsSettingsWait,
 		Internal: slices.Concat(g.ClusterCIDRs(), g.ServiceCIDRs()), ResolvConf: a.ResolvConf}, a.Log)
-	a.proxy, err = startProxy(a)
+	a.proxy, err = startProxy(a, inherited)
 	return err
 }
 
 // feedNetwork starts the loops that pass Services, nodes and host ports to the proxy, DNS and the routes.
 func (a *agent) feedNetwork(ctx context.Context, wg *sync.WaitGroup) {
 	runPolicies(ctx, wg, a)
-	dnsFed, proxyFed := make(chan struct{}), make(chan struct{})
-	feedDNS(ctx, wg, a, sync.OnceFunc(func() { close(dnsFed) }))
-	feedServiceRanges(ctx, wg, a)
-	feedProxy(ctx, wg, a, sync.OnceFunc(func() { close(proxyFed) }))
-	wg.Go(func() { releaseConnections(ctx, a, proxyFed, dnsFed) })
+	feed := func(start func(ctx context.Context, wg *sync.WaitGroup, a *agent, fed func())) <-chan struct{} {
+		fed := make(chan struct{})
+		start(ctx, wg, a, sync.OnceFunc(func() { close(fed) }))
+		return fed
+	}
+	required := []<-chan struct{}{feed(feedDNS), feed(feedProxy), feed(feedHostPorts), a.policies.Ready()}
+	optional := []<-chan struct{}{feed(feedServiceRanges), a.sites.Ready()}
+	wg.Go(func() { resumeProxy(ctx, a, required, optional) })
 	wg.Go(func() {
 		onChange(ctx, a.nodes, 0, func() {
 			a.proxy.UpdateTopology()

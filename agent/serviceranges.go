@@ -12,9 +12,9 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// feedServiceRanges makes the ranges of ServiceCIDR objects local to the node. Nothing waits for them, because older servers
-// refuse the watch.
-func feedServiceRanges(ctx context.Context, wg *sync.WaitGroup, a *agent) {
+// feedServiceRanges makes the ranges of ServiceCIDR objects local to the node. It calls fed after each change.
+// Older servers refuse the watch.
+func feedServiceRanges(ctx context.Context, wg *sync.WaitGroup, a *agent, fed func()) {
 	changes := newSignal()
 	cidrs := client.NewCache[networkingv1.ServiceCIDR](a.client, networkingv1.SchemeGroupVersion.WithResource("servicecidrs"), "", changes.raise, a.Log)
 	wg.Go(func() { cidrs.Run(ctx) })
@@ -35,6 +35,7 @@ func feedServiceRanges(ctx context.Context, wg *sync.WaitGroup, a *agent) {
 			}
 			a.proxy.UpdateTopology()
 			a.hostPorts.raise()
+			fed()
 		})
 	})
 }

@@ -16,11 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
-const (
-	announceTimeout, announceRetry = 10 * time.Second, 200 * time.Millisecond
-	// drainTimeout is short, because new connections wait meanwhile.
-	drainTimeout = 2 * time.Second
-)
+const announceTimeout, announceRetry = 10 * time.Second, 200 * time.Millisecond
 
 // withUpgrades adds the route of upgrades to the agent's port.
 func withUpgrades(process *upgrade.Process, gossipKey []byte, next http.Handler) http.Handler {
@@ -41,15 +37,19 @@ func withUpgrades(process *upgrade.Process, gossipKey []byte, next http.Handler)
 }
 
 // prepareRestart returns when the agent may stop, after stopping is closed. If the stop belongs to an upgrade, it first
-// keeps the pods from being replaced, and makes new connections wait for the next agent.
+// keeps the pods from being replaced.
 func prepareRestart(ctx context.Context, a *agent, stopping <-chan struct{}) {
-	if !client.AwaitAll(ctx, stopping) || a.Upgrades == nil {
+	if !client.AwaitAll(ctx, stopping) {
 		return
 	}
 	select {
 	case <-a.synced:
 	default:
 		return // the agent has not begun to serve
+	}
+	a.proxy.HoldLocal() // the sites stop before the proxy
+	if a.Upgrades == nil {
+		return
 	}
 	downtime := min(a.Upgrades.Downtime(), fencing.MaxDowntime)
 	if downtime == 0 {
@@ -60,13 +60,6 @@ func prepareRestart(ctx context.Context, a *agent, stopping <-chan struct{}) {
 		a.Log.Warn("the restart could not be announced, so pods may be replaced", "error", err)
 	} else {
 		a.fence.Extend(ctx, began, downtime)
-	}
-	err := a.network.Hold(downtime, false)
-	draining, cancel := context.WithTimeout(ctx, drainTimeout)
-	defer cancel()
-	a.proxy.Drain(draining)
-	if err := errors.Join(err, a.network.Hold(downtime, true)); err != nil {
-		a.Log.Warn("connections to Services are refused during the restart", "error", err)
 	}
 }
 
@@ -91,15 +84,5 @@ func announceRestart(ctx context.Context, a *agent, downtime time.Duration) erro
 		case <-ctx.Done():
 			return err
 		}
-	}
-}
-
-// releaseConnections lets the clients in that have waited since the previous agent's prepareRestart.
-func releaseConnections(ctx context.Context, a *agent, proxyFed, dnsFed <-chan struct{}) {
-	if !client.AwaitAll(ctx, proxyFed, dnsFed, a.synced, a.policies.Ready()) {
-		return
-	}
-	if err := a.network.Release(); err != nil {
-		a.Log.Error("connections to Services may still wait after the restart", "error", err)
 	}
 }

@@ -1,10 +1,14 @@
 package e2e
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -12,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
@@ -41,14 +46,16 @@ func TestUpgradeCommand(t *testing.T) {
 	u.command(1, "because the new binary was not ready within 7s", "--to", brokenFile, "--timeout", "7s")
 	u.awaitBinary(old)
 
-	load := harness.StartLoad(20, u.awaitPorts()...)
+	urls := u.awaitPorts()
+	load, askAgain := harness.StartLoad(20, urls...), u.openConnections(urls)
 	u.command(0, "done: 4 upgraded", "--to", goodFile, "--parallel", "2")
 	report := load.Stop()
 	t.Log(report)
-	// A busy machine may outlast the drain or the client's timeout, but it refuses no connection.
+	// A busy machine may outlast the client's timeout, but it refuses no connection.
 	if strings.Contains(report.String(), "refused") || len(report.Pods) != 4 {
 		t.Error("connections did not wait for the next agent")
 	}
+	askAgain()
 	u.awaitBinary(good)
 	u.awaitPorts()
 	checkWritten(t, c, upgradeNamespace, stopWriting())
@@ -60,6 +67,30 @@ func TestUpgradeCommand(t *testing.T) {
 	if now, err := os.ReadFile(programs.Holt); err != nil || !bytes.Equal(now, old) {
 		t.Errorf("the hosts' shared binary has changed: %v", err)
 	}
+}
+
+// openConnections asks over one connection to each node port, and returns a function that asks over these again.
+func (u *upgrade) openConnections(urls []string) (askAgain func()) {
+	var conns []net.Conn
+	for _, url := range urls {
+		if addr := strings.Trim(strings.TrimPrefix(url, "http:"), "/"); !strings.HasSuffix(addr, ":80") {
+			conn, err := net.DialTimeout("tcp", addr, bound)
+			must(u.t, err)
+			u.t.Cleanup(func() { _ = conn.Close() })
+			conns = append(conns, conn)
+		}
+	}
+	ask := func() {
+		for _, conn := range conns {
+			must(u.t, conn.SetDeadline(time.Now().Add(bound)))
+			_, writeErr := io.WriteString(conn, "HEAD / HTTP/1.1\r\nHost: web\r\n\r\n")
+			if _, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil {
+				u.t.Errorf("the connection to %s is broken: %v", conn.RemoteAddr(), errors.Join(writeErr, err))
+			}
+		}
+	}
+	ask()
+	return ask
 }
 
 // command runs holt upgrade.

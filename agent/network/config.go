@@ -45,6 +45,8 @@ type Config struct {
 	ServiceCIDRs dualstack.Prefixes
 	StateDir     string // made when it does not exist
 	Overlay      Overlay
+	// Inherit keeps the earlier agent's table and service ranges until TakeOver, so traffic still reaches its listeners.
+	Inherit bool
 	// WireGuardKey is the private key for traffic to other nodes. The zero key turns encryption off.
 	WireGuardKey wireguard.Key
 	// AddressesChanged is called when the result of Addresses may have changed. It must not block, and may be nil.

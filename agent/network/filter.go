@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/userdata"
@@ -16,6 +17,8 @@ import (
 // filter is the node's nftables table. It has its own lock, so Services do not wait for pods' links.
 type filter struct {
 	tables *tables
+	// inherited says that the kernel has the earlier agent's table. Changes are only remembered meanwhile.
+	inherited atomic.Bool
 
 	mu      sync.Mutex // guards what follows
 	layout  layout
@@ -29,6 +32,9 @@ func newFilter(cfg Config, t *tables) *filter {
 }
 
 func (f *filter) commit(build func(*nftables.Conn) error) error {
+	if f.inherited.Load() {
+		return nil
+	}
 	if err := f.tables.transact(build); err != nil {
 		return fmt.Errorf("write the nftables table %s: %w", tableName, err)
 	}
@@ -88,7 +94,7 @@ func (f *filter) update(external bool, change func()) error {
 func (f *filter) ensure(read *nftables.Conn) (restored bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.intact(read) {
+	if f.keepsInherited(read) || f.intact(read) {
 		return false, nil
 	}
 	return true, f.install()
@@ -96,7 +102,7 @@ func (f *filter) ensure(read *nftables.Conn) (restored bool, err error) {
 
 // intact compares the kernel's table with the wanted one. A table that cannot be read is not intact.
 func (f *filter) intact(c *nftables.Conn) bool {
-	if t, err := c.ListTableOfFamily(tableName, table.Family); err != nil || t.Flags != 0 { // dormant is a flag
+	if !isActive(c) {
 		return false
 	}
 	for _, ch := range f.layout.chains() {
@@ -112,10 +118,10 @@ func (f *filter) intact(c *nftables.Conn) bool {
 }
 
 func (f *filter) remove() error {
+	f.inherited.Store(false)
 	return f.commit(func(c *nftables.Conn) error {
 		c.AddTable(table)
 		c.DelTable(table)
-		deleteHoldTable(c)
 		return nil
 	})
 }

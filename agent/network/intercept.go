@@ -94,7 +94,7 @@ func (n *Network) SetServiceRanges(further []netip.Prefix, machines []netip.Addr
 	errs = append(errs, n.filter.setLayout(func(l *layout) { l.serviceRanges = outermost(slices.Concat(before, ranges)) }))
 	rs, err := listRoutes(n.node)
 	if err == nil {
-		_, err = rs.reconcile(isFixed, fixedRoutes(n.cfg, ranges))
+		_, err = ensureFixed(n, rs)
 	}
 	return errors.Join(append(errs, err, n.filter.setLayout(func(l *layout) { l.serviceRanges = ranges }))...)
 }

@@ -116,6 +116,11 @@ func (n *Network) setup() error {
 	if _, err := n.peering.encryption.ensure(); err != nil {
 		return err
 	}
+	read, err := n.tables.conn()
+	if err != nil {
+		return err
+	}
+	n.filter.inherited.Store(n.cfg.Inherit && isActive(read))
 	if _, err := n.ensureRouting(); err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func TestLargePayloadsCrossTheOverlay(t *testing.T) {
 			}
 			p, err := proxy.Start(proxy.Config{
 				Node: a.cfg.Node, NodeIPs: a.cfg.NodeIPs, PodCIDRs: a.cfg.PodCIDRs, ClusterCIDRs: a.cfg.ClusterCIDRs,
-				ServiceCIDRs: a.cfg.ServiceCIDRs, Interceptor: a.net, Enter: a.Do,
+				ServiceRanges: a.net.ServiceRanges, Interceptor: a.net, Enter: a.Do,
 			}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 			must(t, err)
 			defer p.Close()

@@ -202,7 +202,7 @@ func (n *Network) ensureRouting() (written []string, err error) {
 		ensure func() (changed bool, err error)
 	}{
 		{"forwarding", func() (bool, error) { return n.forwarding.ensure(uplinks) }},
-		{"local routes", func() (bool, error) { return rs.reconcile(isFixed, fixedRoutes(n.cfg, n.ServiceRanges())) }},
+		{"local routes", func() (bool, error) { return ensureFixed(n, rs) }},
 		{"policy rules", func() (bool, error) { return ensureRules(n.node) }},
 		{"routes to pods", func() (bool, error) { return n.links.restore(rs, n.leases) }},
 		{"routes to other nodes", func() (bool, error) { return n.peering.ensure(rs) }},

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -37,6 +38,9 @@ func newPollable(fd int) pollable {
 	raw, _ := file.SyscallConn() // fails only for a nil file
 	return pollable{file, raw}
 }
+
+// interrupt ends the reads that wait, and all later reads.
+func (p pollable) interrupt() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
 
 // datagramSocket is the proxy's side towards the UDP clients of one IP family.
 type datagramSocket struct {
@@ -74,18 +78,19 @@ func (e *envelope) header(controlSize int) (h mmsghdr) {
 	return h
 }
 
-func openDatagramSocket(cfg *Config, ip netip.Addr) (*datagramSocket, error) {
+func openDatagramListener(cfg *Config, ip netip.Addr) (int, netip.AddrPort, error) {
 	originalDestination := rawip.Option{Level: unix.SOL_IP, Name: unix.IP_RECVORIGDSTADDR, Value: 1}
 	if ip.Is6() {
 		originalDestination = rawip.Option{Level: unix.SOL_IPV6, Name: unix.IPV6_RECVORIGDSTADDR, Value: 1}
 	}
-	listener, addr, err := openBound(cfg, netip.AddrPortFrom(ip, 0), unix.SOCK_DGRAM, udp, originalDestination,
+	return openBound(cfg, netip.AddrPortFrom(ip, 0), unix.SOCK_DGRAM, udp, originalDestination,
 		rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_RCVBUFFORCE, Value: socketBuffer})
-	if err != nil {
-		return nil, err
-	}
+}
+
+// newDatagramSocket takes the listener over.
+func newDatagramSocket(cfg *Config, listener int, addr netip.AddrPort) (*datagramSocket, error) {
 	// A raw socket gets a copy of every UDP packet to its address, and nothing reads these.
-	replies, _, err := openBound(cfg, netip.AddrPortFrom(ip, 0), unix.SOCK_RAW, udp,
+	replies, _, err := openBound(cfg, netip.AddrPortFrom(addr.Addr(), 0), unix.SOCK_RAW, udp,
 		rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_RCVBUF}, rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_SNDBUFFORCE, Value: socketBuffer})
 	if err != nil {
 		closeFD(listener)

@@ -24,7 +24,7 @@ func (c *Config) subnetOf(ip netip.Addr) netip.Prefix {
 }
 
 // isClusterIP reports whether an address lies in one of the ranges of Services.
-func (c *Config) isClusterIP(ip netip.Addr) bool { return c.Interceptor.ServiceRanges().Contains(ip) }
+func (c *Config) isClusterIP(ip netip.Addr) bool { return c.ServiceRanges().Contains(ip) }
 
 // isInside reports whether a client is this node or one of its pods.
 func (c *Config) isInside(client netip.Addr) bool {

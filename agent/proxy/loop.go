@@ -2,15 +2,14 @@ package proxy
 
 import (
 	"context"
-	"math"
-	"net/netip"
 	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/rawip"
+	"github.com/holt-project/holt/internal/client"
 )
 
 const (
@@ -18,6 +17,8 @@ const (
 	tick = 100 * time.Millisecond
 	// yieldEvery stays below the 10 ms after which Go's runtime preempts a goroutine, and then polls for a while.
 	yieldEvery = 8 * time.Millisecond
+	// maxWaiting bounds the clients that a loop holds after HoldLocal.
+	maxWaiting = 4096
 )
 
 // loop relays TCP connections on one goroutine. Each loop has its own listeners, which the kernel chooses by hash.
@@ -31,48 +32,43 @@ type loop struct {
 	generation int32
 	timed      map[*conn]struct{} // connections with a deadline
 	unfinished []*conn            // connections that have used up their turn
+	waiting    []handedClient     // for Resume, or for the next proxy
 	copier     copier
 	now        time.Duration // uptime at the last wake-up
 }
 
-// newLoop listens on addrs, and fills in the ports that are zero.
-func newLoop(d *dataPath, addrs []netip.AddrPort) (_ *loop, err error) {
-	l := &loop{dataPath: d, wakeup: -1, timed: map[*conn]struct{}{}}
+func newLoop(d *dataPath) (_ *loop, err error) {
+	l := &loop{dataPath: d, timed: map[*conn]struct{}{}}
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			l.close()
-		}
-	}()
-	if l.wakeup, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err != nil {
+	if l.wakeup, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err == nil {
+		err = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, l.wakeup, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: int32(l.wakeup)})
+	}
+	if err != nil {
+		l.close()
 		return nil, err
-	}
-	for i := range addrs {
-		// Accepted sockets inherit the options.
-		var fd int
-		if fd, addrs[i], err = openBound(&d.cfg, addrs[i], unix.SOCK_STREAM, tcp, append([]rawip.Option{reuseAddr, reusePort, noDelay}, keepAlive...)...); err != nil {
-			return nil, err
-		}
-		l.listeners = append(l.listeners, fd)
-		if err := unix.Listen(fd, math.MaxUint16); err != nil {
-			return nil, err
-		}
-	}
-	for _, fd := range append([]int{l.wakeup}, l.listeners...) {
-		if err := unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(fd)}); err != nil {
-			return nil, err
-		}
 	}
 	return l, nil
 }
 
+// addListener takes a listener over. It is polled once the proxy has resumed.
+func (l *loop) addListener(fd int) error {
+	l.listeners = append(l.listeners, fd)
+	return unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Fd: int32(fd)})
+}
+
+// run relays until ctx ends, and leaves all sockets open.
 func (l *loop) run(ctx context.Context) {
-	woken := make(chan struct{})
-	context.AfterFunc(ctx, func() {
-		_, _ = unix.Write(l.wakeup, []byte{1, 0, 0, 0, 0, 0, 0, 0})
-		close(woken)
+	var waker sync.WaitGroup
+	defer waker.Wait()
+	waker.Go(func() {
+		wake := func() { _, _ = unix.Write(l.wakeup, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
+		if client.AwaitAll(ctx, l.resumed) {
+			wake()
+		}
+		<-ctx.Done()
+		wake()
 	})
 	events := make([]unix.EpollEvent, 128)
 	var nextTick, nextYield time.Duration
@@ -85,6 +81,9 @@ func (l *loop) run(ctx context.Context) {
 		unfinished := l.unfinished
 		l.unfinished = nil
 		for _, e := range events[:n] {
+			if int(e.Fd) == l.wakeup && ctx.Err() == nil {
+				resumeLoop(l)
+			}
 			l.handle(e, n)
 		}
 		for _, c := range unfinished {
@@ -101,8 +100,6 @@ func (l *loop) run(ctx context.Context) {
 			runtime.Gosched()
 		}
 	}
-	<-woken
-	l.close()
 }
 
 func (l *loop) timeout() (milliseconds int) {
@@ -206,15 +203,6 @@ func (l *loop) closeSocket(s *socket, reset bool) {
 }
 
 func (l *loop) close() {
-	for _, fd := range l.listeners {
-		_ = unix.Shutdown(fd, unix.SHUT_RD) // a child between fork and exec would keep it listening
-		closeFD(fd)
-	}
-	for _, s := range l.sockets {
-		if s != nil {
-			l.finish(s.conn, true)
-		}
-	}
 	l.copier.close()
 	closeFD(l.wakeup)
 	closeFD(l.epoll)

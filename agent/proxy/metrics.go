@@ -53,8 +53,7 @@ type limiter struct {
 // therefore gets 80 % of the limit, a second one 80 % of the rest, and so on.
 func (l *limiter) acquire(s *stats) bool {
 	const share = 4
-	s.total.Add(1)
-	if room := l.limit - (l.active.Add(1) - 1); s.active.Add(1) <= share*room {
+	if all, own := l.add(s); own <= share*(l.limit-(all-1)) {
 		return true
 	}
 	l.release(s)
@@ -62,6 +61,12 @@ func (l *limiter) acquire(s *stats) bool {
 	l.log.warn("a Service has too many connections, and new ones are refused; raise the agent's limit of open files, or add nodes",
 		"service", &s.name, "connections", s.active.Load(), "nodeLimit", l.limit)
 	return false
+}
+
+// add counts a connection, and returns the numbers of the node and of its Service.
+func (l *limiter) add(s *stats) (all, own int64) {
+	s.total.Add(1)
+	return l.active.Add(1), s.active.Add(1)
 }
 
 func (l *limiter) release(s *stats) {

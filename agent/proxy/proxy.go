@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"net/netip"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -29,7 +31,6 @@ type Interceptor interface {
 	Intercept(protocol uint8, add, remove []netip.AddrPort) error
 	Expose(protocol uint8, set map[netip.AddrPort][]netip.Prefix, remove []netip.AddrPort) error
 	Reserve(add, remove []netip.Addr) error
-	ServiceRanges() dualstack.Prefixes
 }
 
 // DNS is the cluster's name server. *dns.Server implements it.
@@ -48,6 +49,8 @@ type Config struct {
 	NodeIPs dualstack.Addrs
 	// PodCIDRs are this node's parts of ClusterCIDRs, which hold all pods.
 	PodCIDRs, ClusterCIDRs dualstack.Prefixes
+	// ServiceRanges returns the ranges of ClusterIPs. It is required, and must not block. See UpdateTopology.
+	ServiceRanges func() dualstack.Prefixes
 	// Nodes returns all nodes. See UpdateTopology. It may be nil.
 	Nodes func() []*corev1.Node
 	// Secret is known to the cluster's machines only. Without it the proxy has no tunnels.
@@ -65,6 +68,9 @@ type Config struct {
 	// Changed gets the new backends of a destination before clients do. An unspecified address means all addresses
 	// of the node. Calls do not overlap, and must not modify the list or call the proxy. It may be nil.
 	Changed func(protocol uint8, destination netip.AddrPort, backends []netip.AddrPort)
+	// Inherited has the sockets of the earlier proxy, or is nil. Start takes it over. Its TCP connections go on at once,
+	// and all other traffic waits for Resume.
+	Inherited *Handover
 	// MaxConns bounds the TCP connections and UDP sessions. Zero derives it from the limit of open files.
 	MaxConns int
 	// Loops is the number of event loops for TCP. Zero means DefaultLoops.
@@ -109,6 +115,9 @@ type dataPath struct {
 	failures failures
 	limiter  limiter
 	warnings throttledLog
+
+	resumed    chan struct{}
+	holdsLocal atomic.Bool
 }
 
 // Proxy relays the connections of Services and host ports. Make it with Start.
@@ -116,6 +125,7 @@ type Proxy struct {
 	dataPath
 	log          *slog.Logger
 	cancel       context.CancelFunc
+	resume       func()
 	tasks        sync.WaitGroup
 	healthChecks *handlers
 	listeners    []destination
@@ -126,11 +136,15 @@ type Proxy struct {
 	reserved         map[netip.Addr]int
 	hostPorts, local []*route
 	hostPortStats    map[types.NamespacedName]*stats
+	inheritedStats   map[types.NamespacedName]*stats // nil after Resume
+	loops            []*loop
+	relays           []*udpRelay
 }
 
-// Start opens the listeners. The caller ends the proxy with Close.
+// Start opens the listeners. The caller ends the proxy with Close or HandOver.
 func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 	cfg.setDefaults()
+	defer cfg.Inherited.Close()
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &Proxy{log: log, cancel: cancel, services: map[types.NamespacedName]*service{}, reserved: map[netip.Addr]int{}}
 	p.dataPath = dataPath{
@@ -141,50 +155,27 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 		failures: failures{until: map[destination]time.Duration{}},
 		limiter:  limiter{limit: int64(cfg.MaxConns), log: &p.warnings},
 		warnings: throttledLog{log: log},
+		resumed:  make(chan struct{}),
 	}
 	p.tunnels.stats.name.Name = "(tunnel)"
+	p.inheritedStats = map[types.NamespacedName]*stats{p.tunnels.stats.name: &p.tunnels.stats}
+	p.resume = sync.OnceFunc(func() { close(p.resumed) })
 	p.dialer.port.Store(rand.Uint32())
 	p.healthChecks = p.newHandlers(ctx, maxHealthChecks)
 	p.UpdateTopology()
-	if err := p.listen(ctx); err != nil {
+	if err := listen(ctx, p, cmp.Or(cfg.Inherited, &Handover{})); err != nil {
 		p.Close()
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
 	p.report(p.table.replace(nil, p.fixedRoutes(ctx)))
+	if cfg.Inherited == nil {
+		p.Resume()
+	}
 	return p, nil
 }
 
 func (p *Proxy) newHandlers(ctx context.Context, limit int) *handlers {
 	return &handlers{ctx: ctx, tasks: &p.tasks, slots: make(chan struct{}, limit)}
-}
-
-// listen starts the TCP loops and the UDP relays. They close their sockets when ctx ends.
-func (p *Proxy) listen(ctx context.Context) error {
-	var addrs []netip.AddrPort
-	for _, ip := range p.cfg.NodeIPs {
-		addrs = append(addrs, netip.AddrPortFrom(listenAddrs.For(ip), 0))
-	}
-	for range p.cfg.Loops {
-		l, err := newLoop(&p.dataPath, addrs)
-		if err != nil {
-			return fmt.Errorf("listen for TCP: %w", err)
-		}
-		p.tasks.Go(func() { l.run(ctx) })
-	}
-	queries := p.newHandlers(ctx, maxQueries)
-	for _, addr := range addrs {
-		socket, err := openDatagramSocket(&p.cfg, addr.Addr())
-		if err != nil {
-			return fmt.Errorf("listen for UDP: %w", err)
-		}
-		p.listeners = append(p.listeners, destination{tcp, addr}, destination{udp, socket.addr})
-		relay := &udpRelay{dataPath: &p.dataPath, socket: socket, queries: queries, sessions: map[sessionKey]*session{}}
-		p.tasks.Go(func() { relay.run(ctx) })
-		if err := p.cfg.Interceptor.SetListeners(addr, socket.addr); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (p *Proxy) fixedRoutes(ctx context.Context) []*route {
@@ -207,6 +198,9 @@ func (p *Proxy) fixedRoutes(ctx context.Context) []*route {
 
 // Close stops listening, resets all relayed connections and waits for the goroutines. It may be repeated.
 func (p *Proxy) Close() {
-	p.cancel()
-	p.tasks.Wait()
+	h := p.stop()
+	for _, l := range h.Listeners {
+		_ = unix.Shutdown(l.FD, unix.SHUT_RD) // a child between fork and exec would keep it listening
+	}
+	h.Close()
 }

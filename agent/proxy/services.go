@@ -63,12 +63,12 @@ func endpointAddrs(e servicefeed.Entry) map[netip.Addr]bool {
 	return addrs
 }
 
-// UpdateTopology reads Config.Nodes and the ranges of Services again. UpdateHostPorts must follow a change of the ranges.
+// UpdateTopology reads Config.Nodes and Config.ServiceRanges again. UpdateHostPorts must follow a change of the ranges.
 func (p *Proxy) UpdateTopology() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
 	old, nodes := p.topology, p.cfg.Nodes()
-	p.topology.nodes, p.topology.serviceRanges = map[netip.Addr]bool{}, p.cfg.Interceptor.ServiceRanges()
+	p.topology.nodes, p.topology.serviceRanges = map[netip.Addr]bool{}, p.cfg.ServiceRanges()
 	for _, ip := range p.cfg.NodeIPs {
 		p.topology.nodes[ip] = true
 	}
@@ -105,7 +105,7 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 	for _, e := range entries {
 		before := p.services[e.Name]
 		if before == nil {
-			before = &service{stats: &stats{name: e.Name}}
+			before = &service{stats: p.statsFor(e.Name)}
 		}
 		after := &service{Entry: e, stats: before.stats}
 		if proxied(e.Service) {

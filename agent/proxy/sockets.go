@@ -72,3 +72,8 @@ func openBound(cfg *Config, addr netip.AddrPort, kind int, proto protocol, optio
 func resetOnClose(fd int) {
 	_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 }
+
+// finishOnClose undoes resetOnClose.
+func finishOnClose(fd int) {
+	_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{})
+}

@@ -60,6 +60,11 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 	r := l.table.find(destination{tcp, to})
 	client, ok := l.cfg.clientOf(from, to)
 	ok = ok && err == nil && r != nil && (r.kind != tunnelRoute || l.tunnels.isEntry(from.Addr()))
+	if ok && r.kind == localRoute && l.holdsLocal.Load() && len(l.waiting) < maxWaiting {
+		resetOnClose(fd)
+		l.waiting = append(l.waiting, handedClient{fd, from})
+		return
+	}
 	if ok && r.serve != nil {
 		file := os.NewFile(uintptr(fd), "client")
 		defer file.Close()

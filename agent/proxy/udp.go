@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/client"
 )
 
 const (
@@ -28,14 +30,16 @@ type udpRelay struct {
 	socket  *datagramSocket
 	queries *handlers
 	readers sync.WaitGroup
+	stopped atomic.Bool
 
 	// The DNS answers to the current batch.
 	answers   []mmsghdr
 	envelopes [batchSize]envelope
 	texts     [batchSize][]byte
 
-	mu       sync.Mutex
-	sessions map[sessionKey]*session // guarded by mu
+	mu         sync.Mutex // guards what follows
+	sessions   map[sessionKey]*session
+	unanswered []handedQuery
 }
 
 // session is a UDP client's own socket to one backend.
@@ -52,22 +56,30 @@ type session struct {
 	clientHeader, backendHeader []byte
 }
 
+// run relays until ctx ends, and leaves all sockets open.
 func (u *udpRelay) run(ctx context.Context) {
-	context.AfterFunc(ctx, func() { _ = u.socket.listener.file.SetReadDeadline(time.Unix(1, 0)) })
+	if !client.AwaitAll(ctx, u.resumed) {
+		return
+	}
+	resumeRelay(u)
+	context.AfterFunc(ctx, u.socket.listener.interrupt)
 	u.socket.receive(u.handle, func() {
 		if len(u.answers) > 0 {
 			u.socket.send(u.answers...)
 			u.answers = u.answers[:0]
 		}
 	})
-	u.mu.Lock()
-	open := slices.Collect(maps.Values(u.sessions))
-	u.mu.Unlock()
-	for _, s := range open {
-		u.end(s)
+	u.stopped.Store(true)
+	for _, s := range u.allSessions() {
+		s.conn.interrupt()
 	}
 	u.readers.Wait()
-	u.socket.close()
+}
+
+func (u *udpRelay) allSessions() []*session {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Collect(maps.Values(u.sessions))
 }
 
 func (u *udpRelay) handle(key sessionKey, payload []byte) {
@@ -87,23 +99,6 @@ func (u *udpRelay) handle(key sessionKey, payload []byte) {
 	if s = u.begin(key, payload); s != nil {
 		u.forward(s, payload)
 	}
-}
-
-// resolve answers a DNS query. A query above the limit is dropped, and its client asks again.
-func (u *udpRelay) resolve(key sessionKey, query []byte) {
-	i := len(u.answers)
-	if answer, ok := u.cfg.DNS.AnswerNow(u.texts[i][:0], query); ok {
-		if len(answer) > 0 {
-			u.texts[i], u.answers = answer, append(u.answers, u.envelopes[i].reply(key, answer))
-		}
-		return
-	}
-	kept := slices.Clone(query)
-	u.queries.start(func(ctx context.Context) {
-		if answer := u.cfg.DNS.ServeDatagram(ctx, kept); answer != nil {
-			u.socket.send(new(envelope).reply(key, answer))
-		}
-	})
 }
 
 // isValid is asked for each datagram, so a session follows endpoints and policies without a search at their change.
@@ -164,16 +159,21 @@ func (u *udpRelay) begin(key sessionKey, payload []byte) *session {
 		u.limiter.release(s.stats)
 		return nil
 	}
-	s.used.Store(int64(uptime()))
 	u.mu.Lock()
 	u.sessions[key] = s
 	u.mu.Unlock()
+	u.startAnswering(s)
+	return s
+}
+
+func (u *udpRelay) startAnswering(s *session) {
+	s.used.Store(int64(uptime()))
 	u.readers.Go(func() {
-		u.answer(s)
-		u.end(s)
+		if u.answer(s); !u.stopped.Load() {
+			u.end(s)
+		}
 		u.limiter.release(s.stats)
 	})
-	return s
 }
 
 func (u *udpRelay) dial(s *session, r *route) bool {
@@ -241,7 +241,7 @@ func (u *udpRelay) answer(s *session) {
 			continue
 		}
 		left := time.Duration(s.used.Load()) + sessionIdle - uptime()
-		if !errors.Is(err, os.ErrDeadlineExceeded) || left <= 0 || s.conn.file.SetReadDeadline(time.Now().Add(left)) != nil {
+		if !errors.Is(err, os.ErrDeadlineExceeded) || left <= 0 || s.conn.file.SetReadDeadline(time.Now().Add(left)) != nil || u.stopped.Load() {
 			return
 		}
 	}

@@ -77,15 +77,20 @@ type Sites struct {
 	dataPath *dataPath
 	services chan []servicefeed.Entry
 	resolved chan resolution
+	ready    chan struct{}
 	wg       sync.WaitGroup
 }
 
 // New opens nothing yet.
 func New(cfg Config) *Sites {
 	s := &Sites{cfg: cfg, reporter: newReporter(cfg), services: make(chan []servicefeed.Entry), resolved: make(chan resolution)}
+	s.ready = make(chan struct{})
 	s.sources, s.ports = newSources(s), newPorts(cfg, s.serveConn)
 	return s
 }
+
+// Ready is closed once the first objects are in force.
+func (s *Sites) Ready() <-chan struct{} { return s.ready }
 
 // Run serves until ctx ends. Then it takes the node out of the statuses, stops accepting, and finishes open requests.
 func (s *Sites) Run(ctx context.Context) {
@@ -93,6 +98,7 @@ func (s *Sites) Run(ctx context.Context) {
 	batches := make(chan feed.Batch, 16)
 	s.wg.Go(func() { follow(ctx, s.cfg.API, batches, s.cfg.Log) })
 	s.wg.Go(func() { s.reporter.run(ctx) })
+	markReady := sync.OnceFunc(func() { close(s.ready) })
 	var retry <-chan time.Time
 	for {
 		select {
@@ -106,6 +112,7 @@ func (s *Sites) Run(ctx context.Context) {
 				continue
 			}
 			s.progress.set(b.Revision)
+			markReady()
 		case entries := <-s.services:
 			s.dataPath.endpoints.update(entries)
 			if s.ports.noteServices(entries) {

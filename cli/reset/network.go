@@ -68,7 +68,7 @@ func networkParts(n machine.Network, m machine.Machine) []networkPart {
 		add(`rules with the comment "holt pods" in other firewalls`, func() error { return errors.Join(firewall.Remove("pods"), firewall.Remove("pods6")) })
 	}
 	for _, t := range tables {
-		if slices.Contains([]string{"holt", "holt-sctp", "holt-restart", networkpolicy.TableName}, t.Name) {
+		if slices.Contains([]string{"holt", "holt-sctp", networkpolicy.TableName}, t.Name) {
 			add("nftables table "+t.Name, func() error {
 				conn := new(nftables.Conn)
 				conn.DelTable(t)

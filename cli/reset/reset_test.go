@@ -81,7 +81,7 @@ func TestForeignNetworkStays(t *testing.T) {
 	ns.Shell(t, `set -e; echo 1 >/proc/sys/net/ipv4/ip_forward
 		ip link add holt0123456789a up type veth peer name vx-holt; ip route add 10.42.0.1 dev holt0123456789a proto 72
 		ip rule add fwmark 1 lookup 100 protocol 72; ip route add local default dev lo table 100 proto 72
-		nft 'add table ip holt; add table inet holt-policy; add table inet holt-sctp; add table inet holt-restart;
+		nft 'add table ip holt; add table inet holt-policy; add table inet holt-sctp;
 			add rule ip f c accept comment "holt pods: from holt*"'`)
 	must(t, ns.Do(func() error { return kernel.SaveForwarding(run) })) // a restart keeps the first record
 	m := machine.Machine{

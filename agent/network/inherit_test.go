@@ -1,0 +1,35 @@
+package network_test
+
+import (
+	"net/netip"
+	"testing"
+)
+
+func TestTheEarlierTableServesUntilTakeOver(t *testing.T) {
+	t.Parallel()
+	forEachFamily(t, func(t *testing.T, n intercepting) {
+		further, listener := prefixes(n.fs.of("10.44.0.0/16", "fd00:44::/112")...), netip.MustParseAddrPort(n.listener.Addr().String())
+		kept, deleted := netip.AddrPortFrom(further[0].Addr().Next(), 80), netip.AddrPortFrom(n.cfg.NodeIPs[0], 30000)
+		serveKept := func() {
+			must(t, n.net.SetListeners(listener, listener))
+			must(t, n.net.SetServiceRanges(further, nil))
+			n.intercept(t, kept)
+		}
+		serveKept()
+		n.intercept(t, deleted)
+
+		n.cfg.Inherit = true
+		n.setup(t)
+		n.wantServed(t, kept)
+		serveKept()
+		n.wantServed(t, deleted)
+		must(t, n.net.TakeOver())
+		n.wantServed(t, kept)
+		n.wantRefused(t, deleted)
+
+		n.Shell(t, "nft flush ruleset")
+		n.setup(t)
+		serveKept()
+		n.wantServed(t, kept)
+	})
+}

@@ -1,0 +1,91 @@
+package proxy
+
+import (
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+type handedConn struct {
+	Service types.NamespacedName `json:"service"`
+	Client  handedSocket         `json:"client"`
+	Backend handedSocket         `json:"backend"`
+}
+
+type handedSocket struct {
+	FD      int    `json:"fd"`
+	Pending []byte `json:"pending,omitempty"`
+	Ended   bool   `json:"ended,omitempty"`
+	Broken  bool   `json:"broken,omitempty"`
+}
+
+type handedClient struct {
+	FD   int            `json:"fd"`
+	From netip.AddrPort `json:"from"`
+}
+
+// releaseLoop moves the sockets of a loop that has ended to h, and closes the loop.
+func releaseLoop(l *loop, h *Handover) {
+	for c := range l.timed {
+		switch {
+		case c.state == relaying:
+		case c.stats == &l.tunnels.stats:
+			l.finish(c, true) // the entry dials the backend directly
+		default:
+			l.closeSocket(&c.backend, true)
+			resetOnClose(c.client.fd)
+			l.waiting = append(l.waiting, handedClient{c.client.fd, c.attempt.from})
+		}
+	}
+	for _, s := range l.sockets {
+		if s != nil && s == &s.conn.client {
+			h.Conns = append(h.Conns, handedConn{s.conn.stats.name, releaseSocket(l, s), releaseSocket(l, &s.conn.backend)})
+		}
+	}
+	for _, fd := range l.listeners {
+		addr, _ := localAddr(fd) // it is bound
+		h.Listeners = append(h.Listeners, handedListener{fd, tcp, addr})
+	}
+	h.Clients = append(h.Clients, l.waiting...)
+	l.close()
+}
+
+func releaseSocket(l *loop, s *socket) handedSocket {
+	resetOnClose(s.fd)
+	if p := s.pipe; p != nil {
+		rest := make([]byte, p.size)
+		n, _ := unix.Read(p.out, rest) // a pipe gives all its bytes at once
+		if s.pending = append(s.pending, rest[:max(n, 0)]...); n != p.size {
+			s.ended, s.broken = true, true
+		}
+		l.copier.discard(s)
+	}
+	return handedSocket{FD: s.fd, Pending: s.pending, Ended: s.ended, Broken: s.broken}
+}
+
+// adoptConn adds a connection to a loop that does not run yet. The first events tell the state of its sockets.
+func adoptConn(l *loop, handed handedConn, counted *stats) {
+	c := &conn{stats: counted, state: relaying}
+	adopt := func(s handedSocket) socket {
+		finishOnClose(s.FD)
+		return socket{conn: c, fd: s.FD, pending: s.Pending, ended: s.Ended, broken: s.Broken}
+	}
+	c.client, c.backend = adopt(handed.Client), adopt(handed.Backend)
+	l.limiter.add(counted)
+	l.timed[c] = struct{}{} // its keep-alive may not be set yet
+	if l.watch(&c.client) != nil || l.watch(&c.backend) != nil {
+		l.finish(c, true)
+	}
+}
+
+// resumeLoop admits the waiting clients, and begins to accept.
+func resumeLoop(l *loop) {
+	waiting := l.waiting
+	l.waiting = nil
+	for _, c := range waiting {
+		finishOnClose(c.FD)
+		l.admit(c.FD, c.From)
+	}
+	l.pause(false)
+}

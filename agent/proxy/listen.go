@@ -1,0 +1,101 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/rawip"
+)
+
+// listen starts the TCP loops and the UDP relays. It removes the sockets that it uses from h.
+func listen(ctx context.Context, p *Proxy, h *Handover) error {
+	for range p.cfg.Loops {
+		l, err := newLoop(&p.dataPath)
+		if err != nil {
+			return err
+		}
+		p.loops = append(p.loops, l)
+	}
+	queries := p.newHandlers(ctx, maxQueries)
+	for _, ip := range p.cfg.NodeIPs {
+		addr, err := listenTCP(p, listenAddrs.For(ip), h)
+		if err != nil {
+			return fmt.Errorf("listen for TCP: %w", err)
+		}
+		relay, err := listenUDP(p, listenAddrs.For(ip), h)
+		if err != nil {
+			return fmt.Errorf("listen for UDP: %w", err)
+		}
+		relay.queries, p.relays = queries, append(p.relays, relay)
+		p.listeners = append(p.listeners, destination{tcp, addr}, destination{udp, relay.socket.addr})
+		if err := p.cfg.Interceptor.SetListeners(addr, relay.socket.addr); err != nil {
+			return err
+		}
+	}
+	for i, c := range h.Conns {
+		adoptConn(p.loops[i%len(p.loops)], c, p.statsFor(c.Service))
+	}
+	p.loops[0].waiting, h.Clients, h.Conns = h.Clients, nil, nil
+	for _, l := range p.loops {
+		p.tasks.Go(func() { l.run(ctx) })
+	}
+	for _, u := range p.relays {
+		p.tasks.Go(func() { u.run(ctx) })
+	}
+	return nil
+}
+
+func (h *Handover) takeListener(proto protocol, ip netip.Addr) (l handedListener, ok bool) {
+	i := slices.IndexFunc(h.Listeners, func(l handedListener) bool { return l.Protocol == proto && l.Addr.Addr() == ip })
+	if i >= 0 {
+		l = h.Listeners[i]
+		h.Listeners = slices.Delete(h.Listeners, i, i+1)
+	}
+	return l, i >= 0
+}
+
+// listenTCP gives each loop at least one listener at a common port. The earlier proxy may have had more loops.
+func listenTCP(p *Proxy, ip netip.Addr, h *Handover) (addr netip.AddrPort, err error) {
+	addr = netip.AddrPortFrom(ip, 0)
+	for i := 0; ; i++ {
+		l, inherited := h.takeListener(tcp, ip)
+		if !inherited && i >= len(p.loops) {
+			return addr, nil
+		}
+		if !inherited {
+			// Accepted sockets inherit the options.
+			options := append([]rawip.Option{reuseAddr, reusePort, noDelay}, keepAlive...)
+			if l.FD, l.Addr, err = openBound(&p.cfg, addr, unix.SOCK_STREAM, tcp, options...); err != nil {
+				return addr, err
+			}
+		}
+		if err := errors.Join(unix.Listen(l.FD, math.MaxUint16), p.loops[i%len(p.loops)].addListener(l.FD)); err != nil {
+			return addr, err
+		}
+		addr = l.Addr
+	}
+}
+
+func listenUDP(p *Proxy, ip netip.Addr, h *Handover) (u *udpRelay, err error) {
+	l, inherited := h.takeListener(udp, ip)
+	if !inherited {
+		if l.FD, l.Addr, err = openDatagramListener(&p.cfg, ip); err != nil {
+			return nil, err
+		}
+	}
+	u = &udpRelay{dataPath: &p.dataPath, sessions: map[sessionKey]*session{}}
+	if u.socket, err = newDatagramSocket(&p.cfg, l.FD, l.Addr); err != nil {
+		return nil, err
+	}
+	for _, s := range take(&h.Sessions, func(s handedSession) bool { return s.To.Addr().Is4() == ip.Is4() }) {
+		adoptSession(u, s, p.statsFor(s.Service))
+	}
+	u.unanswered = take(&h.Queries, func(q handedQuery) bool { return q.To == p.cfg.DNSAddr && q.To.Addr().Is4() == ip.Is4() })
+	return u, nil
+}
