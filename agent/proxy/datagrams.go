@@ -50,6 +50,7 @@ type datagramSocket struct {
 	replies pollable
 
 	// Only the goroutine that receives uses the rest.
+	backlog int // bytes in the queue behind the current batch
 	headers [batchSize]mmsghdr
 	inbox   [batchSize]envelope
 	buffers []byte // mapped, so that only the pages that datagrams have filled take memory
@@ -121,6 +122,9 @@ func (s *datagramSocket) close() {
 func (s *datagramSocket) receive(handle func(sessionKey, []byte), flush func()) {
 	batch := func(fd uintptr) (again bool) {
 		n, err := mmsg(unix.SYS_RECVMMSG, fd, s.headers[:])
+		if s.backlog = 0; n == batchSize {
+			s.backlog = queued(fd)
+		}
 		for i := range n {
 			e, h := &s.inbox[i], &s.headers[i]
 			if int(h.Controllen) > unix.CmsgLen(0) { // the original destination is the only control message

@@ -109,3 +109,11 @@ func controlMessage(buf []byte, level, kind, size int) []byte {
 	h.SetLen(unix.CmsgLen(size))
 	return buf[unix.CmsgLen(0):]
 }
+
+// queued returns the memory of a socket's receive queue, which is the first field of SO_MEMINFO.
+func queued(fd uintptr) int {
+	var bytes uint32
+	size := uint32(unsafe.Sizeof(bytes))
+	_, _, _ = unix.RawSyscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO, uintptr(unsafe.Pointer(&bytes)), uintptr(unsafe.Pointer(&size)), 0)
+	return int(bytes)
+}

@@ -31,6 +31,7 @@ type udpRelay struct {
 	queries *handlers
 	readers sync.WaitGroup
 	stopped atomic.Bool
+	shedder shedder
 
 	// The DNS answers to the current batch.
 	answers   []mmsghdr
@@ -83,6 +84,9 @@ func (u *udpRelay) allSessions() []*session {
 }
 
 func (u *udpRelay) handle(key sessionKey, payload []byte) {
+	if u.shed(key, len(payload)) {
+		return
+	}
 	if u.cfg.DNS != nil && key.to == u.cfg.DNSAddr {
 		u.resolve(key, payload[:min(len(payload), maxQuery)])
 		return

@@ -3,9 +3,14 @@ package proxy_test
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/nstest"
 )
 
@@ -60,4 +65,34 @@ func TestSessionStaysWhileItsBackendServes(t *testing.T) {
 	h.update(service(nil), other)
 	wantDatagram(t, c, 6, other, client.addr)
 	h.awaitMetric(t, "active_connections shop web", 3)
+}
+
+func TestAFloodOfDatagramsHarmsNoOtherService(t *testing.T) {
+	var flood atomic.Pointer[net.Conn]
+	var sent atomic.Int64
+	// Each relayed datagram of the flood causes twenty more, so the flood outruns the relay on any machine.
+	h, outside := oneHost(t, func(c *proxy.Config) {
+		withDNS(c)
+		c.Permits = func(client netip.Addr, _ uint8, _ netip.AddrPort) bool {
+			for i, c := 0, flood.Load(); i < 20 && c != nil && !client.IsPrivate(); i++ {
+				_, _ = (*c).Write(make([]byte, 1000))
+				sent.Add(1)
+			}
+			return true
+		}
+	})
+	client, server, sink := h.pod(t, "client"), h.pod(t, "server"), h.pod(t, "sink")
+	server.serveDatagrams(t)
+	sink.ListenPacket(t, ":8080")
+	h.update(service(func(s *corev1.Service) { s.Spec.Ports[1].NodePort = 0 }), server)
+	h.update(service(func(s *corev1.Service) { s.Name, s.Spec.ClusterIP, s.Spec.ClusterIPs = "flooded", "10.43.0.99", nil }), sink)
+	first, other, resolver := dialUDP(t, outside, nodePortAddr), dialUDP(t, client.NS, webAddr), dialUDP(t, client.NS, dnsAddr)
+	flood.Store(&first)
+	defer flood.Store(nil)
+	_, _ = first.Write([]byte("go"))
+	await(t, "the flood exceeds the queue", func() bool { return sent.Load() > 10000 })
+	for range 10 {
+		wantDatagram(t, other, 1000, server, client.addr)
+		say(t, resolver, 1)
+	}
 }

@@ -1,0 +1,60 @@
+package proxy
+
+import "net/netip"
+
+const (
+	// shedAbove is the backlog at which floods are dropped. The kernel doubles socketBuffer, so three quarters stay free.
+	shedAbove = socketBuffer / 2
+	// halfLife is the work after which earlier work counts half. A datagram is one unit, and one more for each KiB.
+	halfLife = 4096
+)
+
+// shedder keeps room in the queue that all UDP Services share. It drops the datagrams of the busiest flows, which costs a
+// small part of relaying them. Without a backlog it does nothing.
+type shedder struct {
+	work        map[netip.AddrPort]int
+	most, total int
+}
+
+// drops counts a datagram, and reports whether to drop it. backlog is the bytes in the queue behind it.
+func (s *shedder) drops(flow netip.AddrPort, size, backlog int) bool {
+	if backlog == 0 {
+		*s = shedder{}
+		return false
+	}
+	if s.work == nil {
+		s.work = map[netip.AddrPort]int{}
+	}
+	units := 1 + size>>10
+	if s.total += units; s.total > halfLife {
+		s.halve()
+	}
+	own := s.work[flow] + units
+	s.work[flow], s.most = own, max(s.most, own)
+	return backlog > shedAbove && own > max(s.most/2, batchSize)
+}
+
+func (s *shedder) halve() {
+	s.total, s.most = 0, s.most/2
+	for flow, units := range s.work {
+		if s.work[flow] = units / 2; units < 2 {
+			delete(s.work, flow)
+		}
+	}
+}
+
+// shed drops a datagram of a flood. A flow is a Service's destination, or one client of DNS.
+func (u *udpRelay) shed(key sessionKey, size int) bool {
+	flow := key.to
+	if flow == u.cfg.DNSAddr {
+		flow = netip.AddrPortFrom(key.client.Addr(), 0)
+	}
+	if !u.shedder.drops(flow, size, u.socket.backlog) {
+		return false
+	}
+	if r := u.table.find(destination{udp, key.to}); r != nil && r.stats.failures[overLimit].Add(1)%halfLife == 1 {
+		u.warnings.warn("more datagrams come than the node can relay, and the busiest destination loses some; spread its clients over more nodes",
+			"destination", key.to, "client", key.client.Addr())
+	}
+	return true
+}
