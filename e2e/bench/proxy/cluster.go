@@ -12,7 +12,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
 )
 
@@ -21,18 +20,18 @@ const (
 	echoPort = 8080
 )
 
-func withCluster(ctx context.Context, agents int, table *figures.Table, measure func(context.Context, *harness.Cluster, *figures.Table) error) error {
+func withCluster(ctx context.Context, name string, agents int, measure func(context.Context, *harness.Cluster) error) error {
 	programs, err := harness.FindPrograms()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	c, err := harness.Up(ctx, programs, fmt.Sprintf("px-%d", os.Getpid()), harness.Size{Servers: 1, Agents: agents}, nil)
+	c, err := harness.Up(ctx, programs, fmt.Sprintf("px%s-%d", name, os.Getpid()), harness.Size{Servers: 1, Agents: agents}, nil)
 	if err != nil {
 		return err
 	}
-	return errors.Join(measure(ctx, c, table), c.Down(context.Background()))
+	return errors.Join(measure(ctx, c), c.Down(context.Background()))
 }
 
 func newPod(name string, args ...string) *corev1.Pod {
@@ -74,11 +73,11 @@ func startPod(ctx context.Context, c *harness.Cluster, name string) (addr, netNS
 }
 
 // addServices creates Services and waits until each of them answers. It returns the address of the last.
-func addServices(ctx context.Context, c *harness.Cluster, clientNS string, have, want int) (string, error) {
+func addServices(ctx context.Context, c *harness.Cluster, clientNS string, want int) (string, error) {
 	const writers = 32
 	addrs := make([]string, want)
 	err := inParallel(writers, func(writer int) error {
-		for i := have + writer; i < want; i += writers {
+		for i := writer; i < want; i += writers {
 			s := newService(i)
 			if err := c.API.Create(ctx, harness.Services, s); err != nil {
 				return err
@@ -87,7 +86,7 @@ func addServices(ctx context.Context, c *harness.Cluster, clientNS string, have,
 		}
 		return nil
 	})
-	for i := have; i < want && err == nil; i++ {
+	for i := 0; i < want && err == nil; i++ {
 		err = target{netNS: clientNS, addr: addrs[i]}.await(ctx)
 	}
 	return addrs[want-1], err

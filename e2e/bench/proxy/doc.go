@@ -2,7 +2,7 @@
 // It also measures how soon the proxies of many hosts follow a pod's readiness.
 //
 //	go run ./e2e/bench/proxy
-//	go run ./e2e/bench/proxy -services 0 -hosts 0 -rounds 3
+//	go run ./e2e/bench/proxy -services 100 -hosts 0 -rounds 3
 //
 // docs/benchmarks.md has the method. It needs root, haproxy, nft, and the results of make build images kubectl.
 // The local clusters are removed at the end, also after an interrupt.

@@ -44,8 +44,8 @@ func measureReadiness(ctx context.Context, c *harness.Cluster, table *figures.Ta
 		times = append(times, time.Since(start))
 	}
 	for _, p := range []int{50, 99} {
-		table.Rows = append(table.Rows, []string{fmt.Sprintf("a change of readiness reaches %d hosts, p%d, ms", *hosts, p), "1", "",
-			fmt.Sprintf("%.1f", figures.Percentile(times[warmUp:], p).Seconds()*1e3)})
+		table.Rows = append(table.Rows, []string{fmt.Sprintf("a change of readiness reaches %d hosts, p%d, ms", *hosts, p), "",
+			number(figures.Percentile(times[warmUp:], p).Seconds() * 1e3), "", "", ""})
 	}
 	return nil
 }
