@@ -4,6 +4,7 @@ import (
 	"crypto/subtle"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -24,8 +25,11 @@ const (
 )
 
 var (
-	bootstrapPattern      = regexp.MustCompile(`^([a-z0-9]{6})\.([a-z0-9]{16})$`)
-	bootstrapGroupPattern = regexp.MustCompile(`^system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]$`)
+	bootstrapPattern = regexp.MustCompile(`^([a-z0-9]{6})\.([a-z0-9]{16})$`)
+	// Compiling the long repetition would cost every command a millisecond.
+	bootstrapGroupPattern = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]$`)
+	})
 )
 
 // bootstrap checks a bootstrap token, which is meant for the API alone. Why one is refused is not told.
@@ -67,7 +71,7 @@ func bootstrapGroups(extra string) (groups []string, ok bool) {
 	for group := range strings.SplitSeq(extra, ",") {
 		switch {
 		case extra == "":
-		case !bootstrapGroupPattern.MatchString(group):
+		case !bootstrapGroupPattern().MatchString(group):
 			return nil, false
 		default:
 			groups = append(groups, group)
