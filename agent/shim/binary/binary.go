@@ -36,6 +36,7 @@ func WriteOut(dir string) (path string, err error) {
 		return "", err
 	}
 	defer program.Close()
+	defer pageOut(program) // an agent reads these 7 MB only at its start
 	return writeOut(dir, program.(io.ReadSeeker))
 }
 

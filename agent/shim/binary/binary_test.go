@@ -61,3 +61,22 @@ func TestWriteOutSaysWhatToDoWhenNotBuilt(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// A Go release that renames the field would cost each agent the size of the shim.
+func TestEmbeddedFilesAreFoundAndSurvivePageOut(t *testing.T) {
+	entries, err := folder.ReadDir(".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		want, readErr := folder.ReadFile(entry.Name())
+		file, err := folder.Open(entry.Name())
+		if err := errors.Join(readErr, err); err != nil {
+			t.Fatal(err)
+		}
+		pageOut(file)
+		if got := embeddedContent(file); got != string(want) {
+			t.Errorf("%s: found %d bytes that differ from its %d", entry.Name(), len(got), len(want))
+		}
+	}
+}
