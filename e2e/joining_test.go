@@ -253,13 +253,17 @@ func TestNotRoot(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	must(t, os.Chmod(dir, 0o777)) //nolint:gosec // nobody has to be able to write there, so that nothing else is in the way
+	// The checkout may lie in a folder that only root can enter, so the program is passed as an open file.
+	holt, err := os.Open(programs.Holt)
+	must(t, err)
+	defer holt.Close()
 	for _, args := range [][]string{
 		{"up", "--name", newName()},
 		{"down", "--name", newName()},
 		{"agent", "--node-ip", "127.0.0.1", "--join", "https://127.0.0.1", "--data-dir", dir + "/agent", "--run-dir", dir + "/run"},
 	} {
-		cmd := exec.CommandContext(within(t, bound), programs.Holt, args...)
-		cmd.Dir = "/"
+		cmd := exec.CommandContext(within(t, bound), "/proc/self/fd/3", args...)
+		cmd.Dir, cmd.ExtraFiles = "/", []*os.File{holt}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		out, err := cmd.CombinedOutput()
 		checkRefused(t, args, out, err, []string{"root"})
