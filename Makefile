@@ -67,6 +67,7 @@ help:
 	@echo 'e2e               clusters of several hosts on this machine'
 	@echo 'vm                Holt in a virtual machine with systemd and cgroup v2; MACHINES=3 for a cluster'
 	@echo 'vm-install        each way to install, upgrade and remove Holt, in a virtual machine'
+	@echo 'vm-upgrade        three virtual machines go from release $(RELEASED) to this build, under load'
 	@echo 'bench             a table of the figures that matter'
 	@echo 'bench-peers       the same work for Holt and for kube-apiserver $(KUBERNETES) with etcd; BENCH=-quick is a short one'
 	@echo 'figures           write the results of the benchmarks and of conformance into the README and docs/'
@@ -124,7 +125,7 @@ kubectl:
 CROSS_amd64 := gcc-x86-64-linux-gnu libc6-dev-amd64-cross
 CROSS_arm64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross
 
-.PHONY: dist vm-install
+.PHONY: dist vm-packages vm-install vm-upgrade
 dist: build-packages
 	$(call install,zstd $(foreach arch,$(filter-out $(shell go env GOHOSTARCH),$(ARCHES)),$(CROSS_$(arch))))
 	VERSION='$(VERSION)' SHIM_TAGS='$(SHIM_TAGS)' KUBECTL_LDFLAGS='-s -w$(KUBERNETES_VERSION)' packaging/dist.sh $(ARCHES)
@@ -208,16 +209,22 @@ unit: shim test-packages
 e2e: build released images kubectl helm operator test-packages
 	go test -count=1 -timeout $(E2E_TIMEOUT) ./e2e/...
 
-vm: build images kubectl test-packages
-	$(call install,qemu-system-x86 mmdebstrap openssh-client curl)
+vm-packages: test-packages
+	$(call install,qemu-system-x86 mmdebstrap openssh-client)
+
+vm: build images kubectl vm-packages
+	$(if $(filter 3,$(MACHINES)),$(MAKE) dist ARCHES=amd64)
 	e2e/vm/run.sh $(MACHINES)
 	$(if $(filter 1,$(MACHINES)),$(MAKE) vm-install)
 
-vm-install: released images kubectl test-packages
-	$(call install,qemu-system-x86 mmdebstrap openssh-client curl)
+vm-install: images kubectl vm-packages
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/goinstall.sh
 	e2e/vm/run.sh install
+
+vm-upgrade: released images kubectl vm-packages
+	$(MAKE) dist ARCHES=amd64
+	e2e/vm/run.sh upgrade
 
 # runc is what pods are compared with.
 bench: build images kubectl

@@ -8,7 +8,7 @@ rm -rf --one-file-system "$out"
 mkdir -p "$out"
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
 unshare --mount mmdebstrap --quiet --variant=apt \
-	--include=systemd-sysv,udev,dbus,openssh-server,iproute2,nftables,procps,curl,linux-image-cloud-amd64 \
+	--include=systemd-sysv,udev,dbus,openssh-server,iproute2,nftables,procps,curl,rpm,linux-image-cloud-amd64 \
 	--setup-hook='mkdir -p "$1/etc/initramfs-tools/conf.d" "$1/usr/share/initramfs-tools/modules.d"
 		echo MODULES=list >"$1/etc/initramfs-tools/conf.d/small"
 		printf "%s\n" virtio_pci virtio_blk ext4 >"$1/usr/share/initramfs-tools/modules.d/disk"' \

@@ -1,19 +1,17 @@
 # One machine gets Holt in each of the ways of docs/install.md. After each way, holt reset has to restore the machine.
 
-steps=(archive kubectl repeat sockets reset deb go_install reset join upgrade)
+steps=(archive kubectl repeat sockets broken_upgrade upgrade reset deb rpm go_install reset join)
 
 # The files wait in /srv, as after a download.
 step_install() {
 	power_on 1
 	eventually on 1 true || eventually on 1 true # a boot can take more than five minutes on a busy host
-	tar -c examples -C bin images holt-c7fcd8f go-install | on 1 'tar -x -C /srv'
-	for kind in tar.gz deb; do on 1 "cat >/srv/holt.$kind" <bin/dist/holt-*-amd64.$kind; done
+	tar -c examples -C bin images go-install | on 1 'tar -x -C /srv'
+	for kind in tar.gz deb rpm; do on 1 "cat >/srv/holt.$kind" <bin/dist/holt-*-amd64.$kind; done
 	state >"$work/state"
 }
 
 state() { on 1 sh <"$here/state.sh"; }
-
-fetch_kubeconfig() { on 1 'cat /var/lib/holt/server/admin.kubeconfig' >"$KUBECONFIG"; }
 
 # installs COMMAND... types the commands, reports the time until the node is ready, and runs the example.
 installs() {
@@ -71,10 +69,43 @@ step_sockets() {
 	echo "     $answered requests during the restart, none lost" >&3
 }
 
+# This server passes an unknown flag to its agent, so the machine never becomes ready.
+step_broken_upgrade() {
+	local before
+	before=$(on 1 'pgrep whoami')
+	LC_ALL=C sed 's,--token-file=/dev/stdin,--token-fail=/dev/stdin,' "$dist_holt" >"$work/broken"
+	if upgrade_to "$work/broken" --timeout 15s 2>"$work/refusal"; then return 1; fi
+	prints 'not ready within 15s' cat "$work/refusal"
+	eventually runs 1 "$dist_holt" server
+	eventually all_answer 1
+	prints "^$before\$" on 1 'pgrep whoami'
+}
+
+# The unit keeps its process, and new connections wait.
+step_upgrade() {
+	local before pid
+	before=$(on 1 'pgrep whoami') pid=$(main_pid)
+	patience=150 start_load ask 1
+	upgrade_to_next
+	stop_load 'holt upgrade'
+	runs 1 "$work/next" server
+	prints "^$pid\$" main_pid
+	prints "^$before\$" on 1 'pgrep whoami'
+}
+
 step_deb() {
 	installs 'dpkg -i holt.deb' 'holt install'
 	prints 'holt reset' on 1 '! dpkg --remove holt 2>&1'
 	on 1 'holt reset --yes --force; dpkg --purge holt'
+	state | diff "$work/state" -
+}
+
+# Debian's rpm would keep its database in /root.
+step_rpm() {
+	local rpm='rpm --dbpath /srv/rpmdb'
+	installs "$rpm -U holt.rpm" 'holt install'
+	prints 'holt reset' on 1 "! $rpm -e holt 2>&1"
+	on 1 "holt reset --yes --force; $rpm -e holt"
 	state | diff "$work/state" -
 }
 
@@ -92,7 +123,7 @@ step_go_install() {
 # The server runs beside this script.
 step_join() {
 	local server token
-	bin/dist-work/amd64/holt server --name outside --bind 10.0.0.1 --data-dir "$work/server" &
+	"$dist_holt" server --name outside --bind 10.0.0.1 --data-dir "$work/server" &
 	server=$!
 	eventually cp "$work/server/admin.kubeconfig" "$KUBECONFIG"
 	eventually test -s "$work/server/agent-token"
@@ -104,24 +135,4 @@ step_join() {
 	step_reset
 	kill "$server"
 	wait "$server"
-}
-
-# The release is installed by hand, as its README says. Its server and agent need an address each.
-step_upgrade() {
-	local before
-	git show c7fcd8f:packaging/systemd/holt@.service | on 1 'cat >/etc/systemd/system/holt@.service
-		install /srv/holt-c7fcd8f /usr/local/bin/holt
-		ip address add 10.0.0.21/24 dev eth0
-		mkdir /etc/holt
-		printf "%s\n" "name: server-1" "bind: 10.0.0.21" >/etc/holt/server.yaml
-		printf "%s\n" "node-ip: 10.0.0.11" "join: https://10.0.0.21:6443" "token-file: /var/lib/holt/server/agent-token" >/etc/holt/agent.yaml
-		systemctl enable --now holt@server
-		systemctl enable --now holt@agent'
-	fetch_kubeconfig
-	run_example
-	before=$(on 1 'pgrep whoami')
-	on 1 '/srv/holt-*-amd64/install.sh
-		for role in server agent; do cmp /srv/holt-*-amd64/holt /proc/$(systemctl show -P MainPID holt@$role)/exe; done'
-	eventually all_answer 1
-	prints "^$before\$" on 1 'pgrep whoami'
 }

@@ -53,25 +53,34 @@ prints() {
 	out=$("${@:2}") && [[ $out =~ $1 ]] || { echo "${*:2} printed \"$out\", want $1"; return 1; }
 }
 
-# copy_holt N installs the files by hand, without networkd's drop-in.
-copy_holt() {
+dist_holt=bin/dist-work/amd64/holt
+
+# copy_archive N puts the unpacked archive and the example's image into /srv.
+copy_archive() {
 	eventually on "$1" true
-	tar -c bin/holt bin/images packaging | on "$1" 'tar -x
-		install bin/holt /usr/local/bin/
-		install -Dm644 -t /etc/systemd/system packaging/systemd/holt@.service
-		install -Dm644 -t /etc/systemd/logind.conf.d packaging/logind/holt.conf
-		systemctl restart systemd-logind
-		mkdir -p /etc/holt'
+	zcat bin/dist/holt-*-amd64.tar.gz | on "$1" 'tar -x -C /srv'
+	on "$1" 'cat >/srv/whoami.tar' <bin/images/whoami.tar
 }
 
-# start_holt N SETTING... starts the one unit that runs server and agent.
-start_holt() {
-	printf '%s\n' 'agent: true' "${@:2}" | on "$1" 'cat >/etc/holt/server.yaml
-		systemctl enable --now holt@server
-		for image in bin/images/*.tar; do holt image import $image; done
-		sync'
-	on "$1" 'cat /var/lib/holt/server/admin.kubeconfig' >"$KUBECONFIG"
+fetch_kubeconfig() { on "${1:-1}" 'cat /var/lib/holt/server/admin.kubeconfig' >"$KUBECONFIG"; }
+
+upgrade_to() { "$dist_holt" upgrade --kubeconfig "$KUBECONFIG" --to "$@"; }
+
+# upgrade_to_next upgrades to the same program with another sum.
+upgrade_to_next() {
+	cat "$dist_holt" - <<<'the next release' >"$work/next"
+	upgrade_to "$work/next" --timeout 3m
 }
+
+# runs N FILE ROLE... succeeds if the file is installed on a machine, and the roles' units are active and run it.
+runs() {
+	on "$1" "for role in ${*:3}; do
+		systemctl is-active holt@\$role
+		cmp /usr/local/bin/holt /proc/\$(systemctl show -P MainPID holt@\$role)/exe
+	done" && prints "^$(cksum <"$2")\$" on "$1" 'cksum </usr/local/bin/holt'
+}
+
+containers() { kubectl get pods -o 'jsonpath={.items[*].status.containerStatuses[*].state.running.startedAt}'; }
 
 node_is_ready() { prints ' Ready +control-plane,worker ' kubectl get node "machine-$1" --request-timeout=20s; }
 
@@ -91,7 +100,7 @@ booted_since() {
 }
 
 # ask N requests the example through a machine's node port.
-ask() { curl -fsS --max-time 20 "http://10.0.0.1$1:30080/"; }
+ask() { curl -fsS --max-time "${patience:-20}" "http://10.0.0.1$1:30080/"; }
 
 # all_answer N succeeds if the example's three pods answer through a machine.
 all_answer() { [ "$(for _ in {1..15}; do ask "$1" || break; done | grep -oE 'whoami-[a-z0-9-]+' | sort -u | wc -l)" = 3 ]; }
@@ -104,6 +113,6 @@ step_example() {
 # finish STATUS keeps the machines' journals and removes their disks.
 finish() {
 	for n in "${!qemu[@]}"; do on "$n" 'journalctl --no-pager -o short-precise' >"$work/journal$n.log" 2>&1 || true; done
-	rm -f "$work"/disk?
+	rm -f "$work"/{disk?,next,broken}
 	[ "$1" = 0 ] || { echo "FAIL ${step:-}; the logs are in bin/vm" && tail -n 20 "$work/${step:-}.log"; } >&3
 }

@@ -2,11 +2,21 @@
 
 steps=(example limits oom agent_restart network firewall reboot local_cluster)
 
+# The files are installed by hand, without networkd's drop-in.
 step_install() {
 	power_on 1
-	copy_holt 1
-	on 1 'fallocate -l 512M /swap; chmod 600 /swap; mkswap /swap; swapon /swap'
-	start_holt 1
+	eventually on 1 true
+	tar -c bin/holt bin/images packaging | on 1 'tar -x
+		install bin/holt /usr/local/bin/
+		install -Dm644 -t /etc/systemd/system packaging/systemd/holt@.service
+		install -Dm644 -t /etc/systemd/logind.conf.d packaging/logind/holt.conf
+		systemctl restart systemd-logind
+		fallocate -l 512M /swap; chmod 600 /swap; mkswap /swap; swapon /swap
+		mkdir /etc/holt
+		echo "agent: true" >/etc/holt/server.yaml
+		systemctl enable --now holt@server
+		for image in bin/images/*.tar; do holt image import $image; done'
+	fetch_kubeconfig
 	eventually node_is_ready 1
 	kubectl apply -f e2e/vm/pods.yaml
 	kubectl wait -f e2e/vm/pods.yaml --for=condition=Ready --timeout=300s
@@ -30,8 +40,6 @@ step_oom() {
 	eventually prints OOMKilled kubectl get pod hog
 	kubectl delete pod hog
 }
-
-containers() { kubectl get pods -o 'jsonpath={.items[*].status.containerStatuses[*].state.running.startedAt}'; }
 
 pod_reaches_service() { prints whoami- timeout 60 kubectl exec client -- toolbox wget http://whoami/; }
 

@@ -4,6 +4,7 @@
 #   run.sh 1 [STEP...]   one machine: the steps of one.sh
 #   run.sh 3 [STEP...]   three machines that are server and agent both: the steps of three.sh
 #   run.sh install [STEP...]   one machine, and the packages of make dist: the steps of install.sh
+#   run.sh upgrade [STEP...]   three machines with the last release: the steps of upgrade.sh
 #
 # The machines live in network and PID namespaces of this script. They reach nothing else, and end when it ends.
 set -euo pipefail
@@ -12,11 +13,11 @@ cd "$here/../.."
 case ${1:-} in
 1) scenario=one ;;
 3) scenario=three ;;
-install) scenario=install ;;
+install | upgrade) scenario=$1 ;;
 *) echo 'make vm: MACHINES is 1 or 3' >&2; exit 2 ;;
 esac
 release=${DEBIAN:-trixie}
-image=${XDG_CACHE_HOME:-$HOME/.cache}/holt/vm-$release
+image=${XDG_CACHE_HOME:-$HOME/.cache}/holt/vm-$release-$(sha256sum <"$here/image.sh" | cut -c-8)
 
 if [ $$ != 1 ]; then
 	[ -s "$image/disk" ] || "$here/image.sh" "$release" "$image"
@@ -29,6 +30,7 @@ rm -rf "$work"
 mkdir -p "$work"
 export KUBECONFIG=$work/kubeconfig KUBECACHEDIR=$work/cache PATH=$PWD/bin:$PATH no_proxy='*' NO_PROXY='*'
 source "$here/machine.sh"
+source "$here/load.sh"
 source "$here/$scenario.sh"
 trap 'exit 130' INT TERM
 trap 'finish $?' EXIT

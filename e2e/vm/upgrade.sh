@@ -1,0 +1,77 @@
+# Three machines go from release c7fcd8f to this build by install.sh, and on by holt upgrade, under load.
+
+steps=(by_script by_command)
+
+# The release is installed by hand, as its README says. Its server and agent need an address each.
+step_install() {
+	for n in 1 2 3; do power_on "$n"; done
+	for n in 1 2 3; do
+		copy_archive "$n"
+		on "$n" 'cat >/usr/local/bin/holt; chmod +x /usr/local/bin/holt' <bin/holt-c7fcd8f
+		git show c7fcd8f:packaging/systemd/holt@.service | on "$n" "cat >/etc/systemd/system/holt@.service
+			ip address add 10.0.0.2$n/24 dev eth0
+			mkdir /etc/holt
+			cd /etc/holt
+			printf '%s\n' 'name: server-$n' 'bind: 10.0.0.2$n' 'unreachable-seconds: $restart_seconds' >server.yaml
+			[ $n = 1 ] || printf '%s\n' 'join: https://10.0.0.21:6443' 'token-file: /etc/holt/server-token' >>server.yaml
+			printf '%s\n' 'node-ip: 10.0.0.1$n' 'join: https://10.0.0.21:6443' 'token-file: /etc/holt/agent-token' >agent.yaml"
+	done
+	on 1 'systemctl start holt@server; tar -c -C /var/lib/holt/server server-token agent-token' >"$work/tokens.tar"
+	for n in 1 2 3; do
+		on "$n" 'tar -x -C /etc/holt; systemctl enable --now holt@server holt@agent; holt image import /srv/whoami.tar' <"$work/tokens.tar"
+	done
+	fetch_kubeconfig 3
+	step_example
+}
+
+# An emulated agent needs longer for its restart than pods tolerate by default.
+restart_seconds=120
+
+# write NAME creates a ConfigMap as a client that tries each server once. A server may end between commit and answer.
+write() {
+	local server out
+	for server in 1 2 3; do
+		out=$(kubectl create configmap "$1" --server "https://10.0.0.2$server:6443" --request-timeout=60s 2>&1) && return
+		[[ $out != *'already exists'* ]] || return 0
+		echo "$out" >&2
+	done
+	return 1
+}
+
+# write_and_ask N... is one round of the load.
+write_and_ask() {
+	local name=written-${EPOCHREALTIME/[.,]/}
+	write "$name" && echo "configmap/$name" >>"$work/written" && ask_each "$@"
+}
+
+# check_upgraded FILE CONTAINERS compares the units' binary, the containers, and the acknowledged writes of each server.
+check_upgraded() {
+	for n in 1 2 3; do
+		runs "$n" "$1" server agent
+		eventually all_answer "$n"
+		kubectl get configmaps --server "https://10.0.0.2$n:6443" -o name | grep written- | diff "$work/written" -
+	done
+	prints "^$2\$" containers
+}
+
+# The node ports of a machine are closed while install.sh restarts its agent, so the load asks the other machines.
+step_by_script() {
+	local before
+	before=$(containers)
+	for n in 1 2 3; do
+		start_load write_and_ask $((n % 3 + 1)) $(((n + 1) % 3 + 1))
+		on "$n" '/srv/holt-*-amd64/install.sh'
+		eventually all_answer "$n"
+		stop_load "install.sh on machine $n"
+	done
+	check_upgraded "$dist_holt" "$before"
+}
+
+step_by_command() {
+	local before
+	before=$(containers)
+	patience=150 start_load write_and_ask 1 2 3
+	upgrade_to_next
+	stop_load 'holt upgrade'
+	check_upgraded "$work/next" "$before"
+}
