@@ -197,13 +197,16 @@ lint: shim
 	go vet $(PURE)
 	$(SHIM_ENV) go vet -tags '$(SHIM_TAGS)' ./agent/shim/...
 	cd e2e/kubectl && go vet .
+	go -C packaging/tools vet .
 	go tool staticcheck $(PURE)
+	staticcheck=$$(go tool -n staticcheck); cd packaging/tools && "$$staticcheck" .
 	$(SHIM_ENV) "$$(CGO_ENABLED=0 go tool -n staticcheck)" -tags '$(SHIM_TAGS)' ./agent/shim/...
 
 # The race detector is C code, and with cgo on the tests see the shim's packages as the shim is built.
 unit: shim test-packages
 	CGO_ENABLED=1 go test -race -tags seccomp -timeout 15m $$(go list ./... | grep -v '^github.com/holt-project/holt/e2e')
 	go test -tags failpoints -run Killed ./agent/pods ./agent/image
+	go -C packaging/tools test .
 
 # -count=1: the binary under test is not among the inputs that go's test cache knows of.
 e2e: build released images kubectl helm operator test-packages

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDpkgSortsVersionsByAge(t *testing.T) {
+	older := "0~"
+	for day, version := range []string{
+		"c7fcd8f", "0123456-dirty", "v0.1.0-alpha.1", "v0.1.0-rc.2", "v0.1.0-rc.2-3-gabcdef0", "v0.1.0-rc.10",
+		"v0.1.0", "v0.1.0-9-gabcdef0", "v0.1.0-10-g0123456", "v0.1.1", "v0.10.0",
+	} {
+		r := release{version: version, date: time.Date(2026, 1, 1+day, 0, 0, 0, 0, time.UTC)}
+		newer := r.packageVersion()
+		if out, err := exec.Command("dpkg", "--compare-versions", older, "lt", newer).CombinedOutput(); err != nil || len(out) > 0 {
+			t.Errorf("%s does not come before %s: %v %s", older, newer, err, out)
+		}
+		if strings.Contains(newer, "-") {
+			t.Errorf("rpm refuses the hyphen in %s", newer)
+		}
+		older = newer
+	}
+}
+
+// pack writes a small release into a new folder, and returns the path of its files without their suffix.
+func pack(t *testing.T, umask int) string {
+	defer syscall.Umask(syscall.Umask(umask))
+	r := release{version: "v1.2.3", arch: "arm64", out: t.TempDir(), date: time.Unix(1e9, 0).UTC()}
+	files := tree{"holt": []byte("program"), "install.sh": []byte("script"), "LICENSE": []byte("text")}
+	must(t, files.read(map[string]string{"systemd/system/holt@.service": "packaging/systemd/holt@.service"}))
+	must(t, errors.Join(r.writeArchive(files), r.writePackages(files)))
+	return filepath.Join(r.out, r.name())
+}
+
+func TestTwoReleasesHaveTheSameBytes(t *testing.T) {
+	t.Chdir("../..")
+	first, second := pack(t, 0o022), pack(t, 0o077)
+	for _, suffix := range []string{".tar.gz", ".deb", ".rpm"} {
+		a, errA := os.ReadFile(first + suffix)
+		b, errB := os.ReadFile(second + suffix)
+		must(t, errors.Join(errA, errB))
+		if !bytes.Equal(a, b) {
+			t.Errorf("the two %s files differ", suffix)
+		}
+	}
+}
+
+func TestArchiveAndDebUnpack(t *testing.T) {
+	t.Chdir("../..")
+	cmd := exec.Command("sh", "-exc", `
+		tar -xf "$0.tar.gz"
+		cd holt-v1.2.3-linux-arm64
+		sha256sum --check SHA256SUMS
+		test "$(wc -l <SHA256SUMS)" = 4
+		test "$(readlink kubectl)" = holt
+		test -x holt
+		test -x install.sh
+		dpkg-deb --extract "$0.deb" .
+		cmp holt usr/bin/holt
+		test -x usr/bin/holt
+		cmp LICENSE usr/share/doc/holt/LICENSE
+		grep '^ExecStart=/usr/bin/holt ' usr/lib/systemd/system/holt@.service`, pack(t, 0o077))
+	cmd.Dir = t.TempDir()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+func TestLicencesOfCopiedCodeAreFound(t *testing.T) {
+	dir := t.TempDir()
+	want := []string{"LICENSE.md", "NOTICE", "third_party/x/COPYING"}
+	for _, name := range append([]string{"license.go", "licensed.txt", "testdata/LICENSE"}, want...) {
+		path := filepath.Join(dir, name)
+		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)))
+	}
+	if got, err := licencesIn(dir); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}
