@@ -51,13 +51,14 @@ step_repeat() {
 
 ask_site() { curl -fsS --insecure --max-time 300 --resolve site.example:443:10.0.0.11 https://site.example/; }
 
-# systemd holds the site's sockets, so requests during a restart wait and are answered.
+# systemd holds the sockets, so requests during a restart wait, and an open connection to a Service stays.
 step_sockets() {
 	local restart answered=0
 	kubectl apply -f examples/site/
 	kubectl rollout status deployment/site --timeout=300s
 	eventually ask_site
 	prints '^[1-9]' on 1 'systemctl show -P NFileDescriptorStore holt@server'
+	connect 1
 	on 1 'systemctl restart holt@server' &
 	restart=$!
 	while kill -0 "$restart" 2>/dev/null; do
@@ -66,6 +67,7 @@ step_sockets() {
 		sleep 0.5
 	done
 	wait "$restart"
+	still_connected
 	echo "     $answered requests during the restart, none lost" >&3
 }
 
@@ -81,13 +83,15 @@ step_broken_upgrade() {
 	prints "^$before\$" on 1 'pgrep whoami'
 }
 
-# The unit keeps its process, and new connections wait.
+# The unit keeps its process, an open connection stays, and new connections wait.
 step_upgrade() {
 	local before pid
 	before=$(on 1 'pgrep whoami') pid=$(main_pid)
+	connect 1
 	patience=150 start_load ask 1
 	upgrade_to_next
 	stop_load 'holt upgrade'
+	still_connected
 	runs 1 "$work/next" server
 	prints "^$pid\$" main_pid
 	prints "^$before\$" on 1 'pgrep whoami'

@@ -23,3 +23,14 @@ ask_each() {
 	local machine
 	for machine; do ask "$machine" || return; done
 }
+
+# connect N opens a connection to the example through a machine's node port.
+connect() {
+	exec 4<>"/dev/tcp/10.0.0.1$1/30080"
+	still_connected
+}
+
+# still_connected sends a request over that connection.
+still_connected() {
+	printf 'GET / HTTP/1.1\r\nHost: whoami\r\n\r\n' >&4 && timeout 60 grep -m1 whoami- <&4
+}

@@ -70,8 +70,10 @@ step_by_script() {
 step_by_command() {
 	local before
 	before=$(containers)
+	connect 1
 	patience=150 start_load write_and_ask 1 2 3
 	upgrade_to_next
 	stop_load 'holt upgrade'
+	still_connected
 	check_upgraded "$work/next" "$before"
 }
