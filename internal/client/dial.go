@@ -20,6 +20,8 @@ const (
 	maxReply = 20 * time.Second
 	// pingAfter is how long a connection may be silent before the client sends a ping.
 	pingAfter = time.Second
+	// replySteps divides the wait for a ping's answer. A stall of the client itself uses up only one step.
+	replySteps = 4
 )
 
 // newTransport makes a transport whose timeouts adapt to the speed of each server.
@@ -141,15 +143,21 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 	if c.reply == nil {
 		return c.Conn.Read(p)
 	}
-	began, timeout := time.Now(), c.reply.get()
-	if err := c.SetReadDeadline(began.Add(pingAfter + timeout)); err != nil {
-		return 0, err
+	timeout := c.reply.get()
+	for step, wait := time.Duration(0), pingAfter; ; step, wait = step+1, timeout/replySteps {
+		began := time.Now()
+		if err := c.SetReadDeadline(began.Add(wait)); err != nil {
+			return 0, err
+		}
+		n, err := c.Conn.Read(p)
+		switch {
+		case isTimeout(err) && step < replySteps:
+			continue
+		case isTimeout(err):
+			c.reply.expired(timeout)
+		case err == nil && step > 0:
+			c.reply.succeeded((step-1)*wait + min(time.Since(began), wait))
+		}
+		return n, err
 	}
-	n, err := c.Conn.Read(p)
-	if isTimeout(err) {
-		c.reply.expired(timeout)
-	} else if late := time.Since(began) - pingAfter; err == nil && late > 0 {
-		c.reply.succeeded(late)
-	}
-	return n, err
 }

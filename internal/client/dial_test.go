@@ -71,3 +71,29 @@ func TestPingTimeoutFollowsTheServer(t *testing.T) {
 		}
 	})
 }
+
+// stalledConn stands for a process that gets no CPU time during its first read.
+type stalledConn struct {
+	net.Conn
+	until time.Time
+}
+
+func (c stalledConn) Read(p []byte) (int, error) {
+	<-time.After(time.Until(c.until))
+	return c.Conn.Read(p)
+}
+
+func TestOwnStallDoesNotCountAgainstTheServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, stall := range []time.Duration{1990 * time.Millisecond, time.Minute} {
+			reply := &adaptiveTimeout{limit: maxReply}
+			near, far := net.Pipe()
+			answer := time.AfterFunc(stall+20*time.Millisecond, func() { _, _ = far.Write([]byte{0}) }) // the ping leaves late too
+			conn := &watchedConn{stalledConn{near, time.Now().Add(stall)}, reply}
+			if _, err := conn.Read(make([]byte, 1)); err != nil || reply.get() != minTimeout {
+				t.Errorf("after a stall of %s: %v, and a timeout of %s", stall, err, reply.get())
+			}
+			answer.Stop()
+		}
+	})
+}
