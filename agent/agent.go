@@ -242,7 +242,7 @@ func (a *agent) serve(ctx context.Context, wg *sync.WaitGroup, registrar *node.R
 	run("logs", func() error { return web.ServeTLS(listener, "", "") })
 	run("network", func() error { return a.network.Run(ctx) })
 	a.feedNetwork(ctx, wg)
-	startAnnouncer(ctx, wg, a.cluster, a.Log)
+	startAnnouncer(ctx, wg, a.cluster, a.Upgrades, a.Log)
 	wg.Go(func() {
 		onChange(ctx, a.wanted, 0, func() {
 			a.pods.Sync()

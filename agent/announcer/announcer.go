@@ -33,6 +33,8 @@ type Config struct {
 	Nodes func() []*corev1.Node
 	// Check fails unless a server with a leader answers.
 	Check func(context.Context) error
+	// Restarting reports at the end of Run whether the next agent follows at once.
+	Restarting func() bool
 	// Record queues an event.
 	Record func(about corev1.ObjectReference, kind, reason, message string)
 }
@@ -47,7 +49,7 @@ type Announcer struct {
 	addresses map[netip.Addr]*address
 	sockets   sockets
 	contact   contact
-	ticked    time.Time
+	awake     time.Time
 	placed    chan []placement // nil unless place is running
 }
 
@@ -79,7 +81,7 @@ func (a *Announcer) Update(ctx context.Context, changed []servicefeed.Entry) {
 	}
 }
 
-// Run works until ctx ends, and then hands its addresses over.
+// Run works until ctx ends, and then hands its addresses to other nodes or to the next agent.
 func (a *Announcer) Run(ctx context.Context) {
 	var tick <-chan time.Time
 	for ctx.Err() == nil {
@@ -89,9 +91,7 @@ func (a *Announcer) Run(ctx context.Context) {
 				a.update(entry)
 			}
 		case r := <-a.sockets.inbox:
-			if ad := a.addresses[r.message.Target]; ad != nil && ad.election != nil && ad.link == r.link {
-				ad.election.receive(r.message)
-			}
+			a.receive(r, time.Now())
 		case placements := <-a.placed:
 			a.placed = nil
 			for _, p := range placements {
@@ -106,7 +106,11 @@ func (a *Announcer) Run(ctx context.Context) {
 			tick = time.After(tickInterval + rand.N(tickJitter))
 		}
 	}
+	restarting := a.cfg.Restarting()
 	for _, ad := range a.addresses {
+		if restarting && ad.election != nil && ad.election.holds {
+			ad.election.pause()
+		}
 		a.leave(ad)
 	}
 	a.sockets.readers.Wait()
@@ -143,11 +147,30 @@ func (a *Announcer) update(entry servicefeed.Entry) {
 	}
 }
 
+// noticeStall must precede each message and tick, because another node may have taken over during a stall.
+func (a *Announcer) noticeStall(now time.Time) {
+	if now.Sub(a.awake) > (takeAfter-1)*tickInterval {
+		for _, ad := range a.addresses {
+			if ad.election != nil {
+				ad.election.doubts = doubtFor
+				a.contact.failed = now // the holder may share this machine's stall
+			}
+		}
+	}
+	a.awake = now
+}
+
+func (a *Announcer) receive(r received, now time.Time) {
+	a.noticeStall(now)
+	if ad := a.addresses[r.message.Target]; ad != nil && ad.election != nil && ad.link == r.link {
+		ad.election.receive(r.message)
+	}
+}
+
 func (a *Announcer) tick(ctx context.Context, now time.Time) {
 	a.placeDue(now)
 	own := a.cfg.Own()
-	stalled := now.Sub(a.ticked) > takeAfter*tickInterval // another node may have taken over
-	a.ticked = now
+	a.noticeStall(now)
 	var elections []*election
 	inFront := false
 	for ip, ad := range a.addresses {
@@ -161,7 +184,7 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 		} else if ad.held && !e.holds {
 			a.log.Info("another machine announces the address of a load balancer", "address", ip, "mac", e.holder.String())
 		}
-		ad.held, e.eligible, e.claims = e.holds, ad.candidates.include(own), e.claims && !stalled
+		ad.held, e.eligible = e.holds, ad.candidates.include(own)
 		inFront = inFront || e.holds || e.eligible && e.rank < frontRanks
 		elections = append(elections, e)
 	}

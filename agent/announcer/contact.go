@@ -12,19 +12,31 @@ const (
 	cutOffAfter = 5 * time.Second
 )
 
+// connectivity says how well the node reaches a server that has a leader.
+type connectivity int
+
+const (
+	cutOff connectivity = iota
+	// unsteady follows a failed check. The fault may be the servers', so the node does not displace a cut-off holder.
+	unsteady
+	steady
+)
+
 // contact tracks whether the node reaches a server that has a leader.
 type contact struct {
-	check            func(context.Context) error
-	result           chan error // nil unless a check is under way
-	checked, reached time.Time
+	check                    func(context.Context) error
+	result                   chan error // nil unless a check is under way
+	checked, reached, failed time.Time
 }
 
 // poll collects the last check's result, and starts the next check if it is needed and due.
-func (c *contact) poll(ctx context.Context, now time.Time, needed bool) (connected bool) {
+func (c *contact) poll(ctx context.Context, now time.Time, needed bool) connectivity {
 	select {
 	case err := <-c.result:
 		if c.result = nil; err == nil {
 			c.reached = c.checked
+		} else {
+			c.failed = now
 		}
 	default:
 	}
@@ -37,7 +49,13 @@ func (c *contact) poll(ctx context.Context, now time.Time, needed bool) (connect
 			result <- c.check(ctx)
 		}()
 	}
-	return now.Sub(c.reached) < cutOffAfter
+	switch {
+	case now.Sub(c.reached) >= cutOffAfter:
+		return cutOff
+	case now.Sub(c.failed) < cutOffAfter:
+		return unsteady
+	}
+	return steady
 }
 
 // wait returns when no check is under way.

@@ -20,6 +20,10 @@ const (
 	frontRanks, slowest = 8, 64
 	// announcements follow a takeover, because one may be lost.
 	announcements = 3
+	// doubtFor gives a holder the time to read the messages that have arrived during its stall.
+	doubtFor = 3
+	// pauseFor is how long the standbys wait for a holder's next agent.
+	pauseFor = 64
 )
 
 // election is this node's part in holding one address. It reads no clock and does no I/O.
@@ -36,14 +40,17 @@ type election struct {
 	unanswered    int
 	idle          int // ticks since the last question or announcement
 	unannounced   int
+	resigned      bool // the holder wants a successor
+	doubts        int  // ticks for which this node does not announce, and yields to any announcement
+	paused        int  // ticks for which this node waits for the holder's next agent
 }
 
-// tickAll lets one tick pass. connected says that the node reaches a server with a leader.
-func tickAll(elections []*election, connected bool) {
+// tickAll lets one tick pass.
+func tickAll(elections []*election, c connectivity) {
 	next, silent := map[neighbor.MAC]*election{}, map[neighbor.MAC]bool{{}: true}
 	for _, e := range elections {
-		e.idle++
-		if e.holds || !e.eligible {
+		e.idle, e.doubts, e.paused = e.idle+1, max(e.doubts-1, 0), max(e.paused-1, 0)
+		if e.holds || !e.eligible || e.paused > 0 {
 			continue
 		}
 		if e.unanswered > 0 {
@@ -56,15 +63,15 @@ func tickAll(elections []*election, connected bool) {
 	for _, e := range elections {
 		switch {
 		case e.holds:
-			e.hold(connected)
-		case !e.eligible:
+			e.hold(c != cutOff)
+		case !e.eligible || e.paused > 0:
 			e.unanswered, e.idle = 0, 0
 		case e.unanswered >= takeAfter+min(e.rank, maxDelay):
-			e.take(connected)
+			e.take(c != cutOff)
 		case e.unanswered > 0 || next[e.holder] == e || silent[e.holder] && e.due():
-			e.ask(connected)
+			e.ask(c == steady || c == unsteady && e.resigned)
 		}
-		if e.unannounced > 0 {
+		if e.unannounced > 0 && e.doubts == 0 {
 			e.unannounced, e.idle = e.unannounced-1, 0
 			e.send(neighbor.Message{Kind: neighbor.Announcement, Target: e.address, Multicast: true})
 		}
@@ -75,6 +82,7 @@ func (e *election) due() bool { return e.idle > min(e.rank/frontRanks, slowest) 
 
 func (e *election) take(claims bool) {
 	e.holds, e.claims, e.holder, e.unanswered, e.unannounced = true, claims, neighbor.MAC{}, 0, announcements
+	e.doubts = 0
 }
 
 func (e *election) hold(connected bool) {
@@ -114,8 +122,37 @@ func (e *election) resign() {
 	e.send(neighbor.Message{Kind: neighbor.Probe, Target: e.address, Multicast: true})
 }
 
+// pause makes the standbys wait for this node's next agent.
+func (e *election) pause() {
+	e.holds, e.claims, e.unannounced = false, false, 0
+	for range announcements {
+		e.send(neighbor.Message{Kind: neighbor.Pause, Target: e.address, Multicast: true})
+	}
+}
+
+// receivePause takes the holder's pause, or a standby's reminder that this node's last agent has paused.
+func (e *election) receivePause(m neighbor.Message) {
+	switch {
+	case e.holds:
+	case m.Multicast:
+		e.holder, e.paused = m.Peer, pauseFor
+	default:
+		e.unanswered = takeAfter + maxDelay
+	}
+}
+
+// prevails reports whether this node keeps the address against another machine's reply or announcement. A holder with a
+// claim asks nothing, so a reply to it is outdated.
+func (e *election) prevails(m neighbor.Message) bool {
+	return e.claims && (m.Kind == neighbor.Reply || e.doubts == 0 && bytes.Compare(e.self[:], m.Peer[:]) < 0)
+}
+
 func (e *election) receive(m neighbor.Message) {
 	switch {
+	case m.Kind == neighbor.Pause:
+		e.receivePause(m)
+	case e.paused > 0 && m.Peer == e.holder && (m.Kind == neighbor.Request || m.Kind == neighbor.Probe):
+		e.send(neighbor.Message{Kind: neighbor.Pause, Target: e.address, Peer: m.Peer})
 	case m.Kind == neighbor.Request:
 		if e.holds {
 			e.send(m.Answer())
@@ -127,14 +164,14 @@ func (e *election) receive(m neighbor.Message) {
 		}
 	case m.Kind == neighbor.Probe:
 		if m.Peer == e.holder {
-			e.unanswered = max(e.unanswered, takeAfter-confirmAfter)
+			e.unanswered, e.resigned = max(e.unanswered, takeAfter-confirmAfter), true
 		}
-	case e.claims && bytes.Compare(e.self[:], m.Peer[:]) < 0:
+	case e.prevails(m):
 		e.unannounced = max(e.unannounced, 1)
 	default:
 		if e.holds {
 			e.resign()
 		}
-		e.holds, e.holder, e.unanswered = false, m.Peer, 0
+		e.holds, e.holder, e.unanswered, e.paused, e.resigned = false, m.Peer, 0, 0, false
 	}
 }

@@ -52,7 +52,7 @@ func (n *network) run(d time.Duration) (holders []int, held int) {
 			for _, e := range p.elections {
 				e.eligible = !p.ineligible
 			}
-			for tickAll(p.elections, !p.leaderless); len(n.queue) > 0; n.queue = n.queue[1:] {
+			for tickAll(p.elections, map[bool]connectivity{false: steady, true: cutOff}[p.leaderless]); len(n.queue) > 0; n.queue = n.queue[1:] {
 				n.queue[0]()
 			}
 		}

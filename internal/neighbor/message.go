@@ -31,7 +31,12 @@ const (
 	Reply
 	// Announcement tells all machines that the sender has the target address.
 	Announcement
+	// Pause is a probe with pauseMark, by which agents keep an address for a restarting holder. Other machines see a probe.
+	Pause
 )
+
+// pauseMark is in a field that receivers ignore: the target's MAC in ARP, and the reserved bytes of a solicitation.
+const pauseMark = "holt"
 
 // Message is one packet.
 type Message struct {
@@ -62,6 +67,8 @@ func (m Message) encodeARP(self MAC) (packet []byte, group MAC) {
 		operation, from, to, toMAC = arpReply, to, from, m.Peer
 	case Announcement:
 		from = m.Target
+	case Pause:
+		copy(toMAC[:], pauseMark)
 	}
 	return slices.Concat([]byte(arpHeader), []byte{operation}, self[:], from.AsSlice(), toMAC[:], to.AsSlice()),
 		MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
@@ -78,6 +85,8 @@ func decodeARP(p []byte) Message {
 		return Message{Kind: Announcement, Target: from}
 	case p[7] == arpReply:
 		return Message{Kind: Reply, Target: from}
+	case from.IsUnspecified() && bytes.HasPrefix(p[18:], []byte(pauseMark)):
+		return Message{Kind: Pause, Target: to}
 	case from.IsUnspecified():
 		return Message{Kind: Probe, Target: to}
 	}
@@ -106,6 +115,8 @@ func (m Message) encodeNDP(self MAC) (packet []byte, group MAC) {
 	switch m.Kind {
 	case Request:
 		body = append(append(body, sourceOption, 1), self[:]...)
+	case Pause:
+		copy(body[4:], pauseMark)
 	case Reply, Announcement:
 		from, to = m.Target, cmp.Or(m.Client, netip.IPv6LinkLocalAllNodes())
 		body = append(append(body, targetOption, 1), self[:]...)
@@ -134,6 +145,8 @@ func decodeNDP(p []byte, multicast bool) Message {
 		return Message{Kind: Reply, Target: target}
 	case kind != solicitation:
 		return Message{}
+	case from.IsUnspecified() && bytes.HasPrefix(p[ipv6Header+4:], []byte(pauseMark)):
+		return Message{Kind: Pause, Target: target}
 	case from.IsUnspecified():
 		return Message{Kind: Probe, Target: target}
 	}

@@ -17,7 +17,7 @@ func TestLinuxAnswersRequestsAndProbes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, question := range []Message{{Kind: Probe}, {Kind: Request, Client: own.Addr()}} {
+		for _, question := range []Message{{Kind: Probe}, {Kind: Pause}, {Kind: Request, Client: own.Addr()}} {
 			question.Target, question.Multicast = other, true
 			if err := ns.Do(func() error {
 				return ask(Link{device.Attrs().Index, MAC(device.Attrs().HardwareAddr), other.Is6()}, question)
@@ -46,8 +46,18 @@ func ask(l Link, question Message) error {
 	return err
 }
 
+func TestPauseDiffersFromAProbe(t *testing.T) {
+	for _, kind := range []Kind{Probe, Pause} {
+		arp, _ := Message{Kind: kind, Target: netip.MustParseAddr("192.0.2.1")}.encodeARP(MAC{2})
+		ndp, _ := Message{Kind: kind, Target: netip.MustParseAddr("2001:db8::1")}.encodeNDP(MAC{2})
+		if a, n := decodeARP(arp), decodeNDP(ndp, true); a.Kind != kind || n.Kind != kind {
+			t.Errorf("kind %d arrives as %+v and %+v", kind, a, n)
+		}
+	}
+}
+
 func FuzzDecode(f *testing.F) {
-	for kind := Request; kind <= Announcement; kind++ {
+	for kind := Request; kind <= Pause; kind++ {
 		arp, _ := Message{Kind: kind, Target: netip.MustParseAddr("192.0.2.1")}.encodeARP(MAC{2})
 		ndp, _ := Message{Kind: kind, Target: netip.MustParseAddr("2001:db8::1")}.encodeNDP(MAC{2})
 		for _, seed := range [][]byte{arp, ndp, arp[:27], ndp[:63]} {
