@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -14,6 +15,12 @@ import (
 
 // dnsSettingsWait is short, because older servers never give the settings.
 const dnsSettingsWait = time.Second
+
+// inClusterRanges also knows the ranges that ServiceCIDRs add later.
+func inClusterRanges(a *agent) func(netip.Addr) bool {
+	pods := a.grant.Cluster.ClusterCIDRs()
+	return func(addr netip.Addr) bool { return pods.Contains(addr) || a.network.ServiceRanges().Contains(addr) }
+}
 
 // feedDNS passes Services and the administrator's settings to the DNS server. It calls fed after each batch of Services.
 func feedDNS(ctx context.Context, wg *sync.WaitGroup, a *agent, fed func()) {

@@ -30,7 +30,7 @@ func (a *agent) openNetwork(ctx context.Context) (err error) {
 		return err
 	}
 	a.dns = dns.New(dns.Config{Addr: g.DNS, Domain: g.Domain, SettingsWait: dnsSettingsWait,
-		Internal: slices.Concat(g.ClusterCIDRs(), g.ServiceCIDRs()), ResolvConf: a.ResolvConf}, a.Log)
+		Internal: inClusterRanges(a), ResolvConf: a.ResolvConf}, a.Log)
 	a.proxy, err = startProxy(a, inherited)
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
@@ -54,7 +53,7 @@ func (s *Server) answer(ctx context.Context, l *lookup) {
 func (s *Server) resolve(ctx context.Context, l *lookup, name string) (next string) {
 	labels, inDomain := s.zone.labels(name)
 	addr, isReverse := parseReverse(name)
-	internal := inDomain || isReverse && slices.ContainsFunc(s.cfg.Internal, func(p netip.Prefix) bool { return p.Contains(addr) })
+	internal := inDomain || isReverse && s.cfg.Internal != nil && s.cfg.Internal(addr)
 	if internal && !s.zone.isSynced() { // clients would cache a denial
 		l.reply.Rcode = dns.RcodeServerFailure
 		return ""

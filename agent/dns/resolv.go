@@ -72,12 +72,12 @@ func effectivePolicy(pod *corev1.Pod) corev1.DNSPolicy {
 	}
 }
 
-// reachable are the node's resolvers that a pod can reach. A resolver on the node's loopback is not, but the
-// cluster's DNS asks it.
+// reachable are the node's resolvers that a pod can reach. A resolver on the node's loopback or with a zone is not,
+// but the cluster's DNS asks it.
 func reachable(host, cluster []netip.Addr) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range host {
-		if !a.IsLoopback() {
+		if !a.IsLoopback() && !a.IsUnspecified() && a.Zone() == "" {
 			out = append(out, a)
 		}
 	}

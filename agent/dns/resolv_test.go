@@ -33,6 +33,7 @@ func TestPodResolv(t *testing.T) {
 		"in the node's network, cluster": {corev1.PodSpec{HostNetwork: true, DNSPolicy: corev1.DNSClusterFirstWithHostNet}, hostFile, cluster},
 		"the node's":                     {corev1.PodSpec{DNSPolicy: corev1.DNSDefault}, hostFile, "nameserver 192.0.2.53\nsearch example.com\noptions edns0\n"},
 		"the node's, on its loopback":    {corev1.PodSpec{DNSPolicy: corev1.DNSDefault}, "nameserver 127.0.0.53\n", "nameserver 10.43.0.10\n"},
+		"the node's, on its link":        {corev1.PodSpec{DNSPolicy: corev1.DNSDefault}, "nameserver fe80::1%enp1s0\nnameserver 0.0.0.0\n", "nameserver 10.43.0.10\n"},
 		"none": {corev1.PodSpec{DNSPolicy: corev1.DNSNone, DNSConfig: &corev1.PodDNSConfig{
 			Nameservers: []string{"1.2.3.4"}, Searches: []string{"a.example"},
 			Options: []corev1.PodDNSConfigOption{{Name: "ndots", Value: ptr("2")}, {Name: "use-vc"}},

@@ -30,8 +30,9 @@ type Config struct {
 	Addr netip.Addr
 	// Domain is the cluster's domain, such as cluster.local.
 	Domain string
-	// Internal are the ranges of pods and Services. Their reverse names are never asked upstream.
-	Internal []netip.Prefix
+	// Internal reports whether an address is in a range of pods or Services. Its reverse name is then never asked upstream.
+	// Nil means that there is no such range.
+	Internal func(netip.Addr) bool
 	// ResolvConf is the file with the node's own resolvers. It is read again when it changes.
 	ResolvConf string
 	// SettingsWait is how long after New outside names wait for the first Configure. Without the settings, the names of

@@ -16,6 +16,7 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/holt-project/holt/agent/dns"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/nstest"
 	"github.com/holt-project/holt/internal/servicefeed"
 )
@@ -50,7 +51,7 @@ func newEmptySite(t *testing.T) *site {
 	s.resolvers(t, dnsAddr, upstream)
 	s.server = dns.New(dns.Config{
 		Addr: netip.MustParseAddr(dnsAddr), Domain: "cluster.local",
-		Internal:   []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("10.43.0.0/16"), netip.MustParsePrefix("fd00::/16")},
+		Internal:   dualstack.ValidPrefixes("10.42.0.0/16", "10.43.0.0/16", "fd00::/16").Contains,
 		ResolvConf: s.resolv, Enter: s.Do,
 	}, slog.New(slog.DiscardHandler))
 	listener, socket := s.Listen(t, dnsAddr+":53"), s.ListenPacket(t, dnsAddr+":53")
