@@ -105,6 +105,30 @@ func TestWireGuardCarriesPodsThroughNAT(t *testing.T) {
 	}
 }
 
+// The peer would notice the lost session only after 15 s of unanswered packets.
+func TestWireGuardRenewsSessionsAfterARestart(t *testing.T) {
+	a, b := twoNodes(t)
+	peers := []network.Peer{encrypt(t, a), encrypt(t, b)}
+	restart := func(n *node) {
+		n.net.Close()
+		n.setup(t)
+		must(t, n.net.SetPeers(peers))
+	}
+	restart(a)
+	restart(b)
+	client, clientAddr := a.pod(t, "client")
+	server, serverAddr := b.pod(t, "server")
+	to := netip.AddrPortFrom(serverAddr, 8080).String()
+	serveAddress(t, server, to)
+	awaitAnswer(t, client, to, clientAddr)
+	const initiation = "@th,64,8 1"
+	b.Shell(t, fmt.Sprintf(`nft 'add table inet t; add chain inet t c { type filter hook input priority 0; }
+		add rule inet t c udp dport %d %s drop'`, wireguard.Port, initiation))
+	<-time.After(50 * time.Millisecond) // WireGuard ignores handshakes that follow each other more closely
+	restart(b)
+	awaitAnswer(t, client, to, clientAddr)
+}
+
 func wantBulk(t *testing.T, client, server *nstest.NS, addr string) {
 	t.Helper()
 	sent, l := bytes.Repeat([]byte("0123456789"), 100_000), server.Listen(t, addr)

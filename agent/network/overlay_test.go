@@ -80,3 +80,14 @@ func TestSettingsOfBothNodesDecide(t *testing.T) {
 		}
 	}
 }
+
+// BGP without IPv4 addresses on its links makes such routes.
+func TestPeerBehindAnIPv6NextHop(t *testing.T) {
+	n := oneNode(t)
+	n.Shell(t, "sysctl -qw net.ipv6.conf.up0.disable_ipv6=0; ip route add 198.51.100.0/24 via inet6 fe80::9 dev up0")
+	n.setup(t)
+	must(t, n.net.SetPeers([]network.Peer{{Node: "peer", NodeIPs: addrs("198.51.100.9"), PodCIDRs: prefixes("10.42.9.0/24")}}))
+	if !usesOverlay(t, n) {
+		t.Error("the node does not use the overlay")
+	}
+}

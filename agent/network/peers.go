@@ -174,7 +174,7 @@ func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
 func isBehindRouter(n *node, a netip.Addr) (bool, error) {
 	// FIBMatch ignores a router's redirect, which only one end of a pair may have got.
 	way, err := n.nl.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{FIBMatch: a.Is6()})
-	return len(way) > 0 && (way[0].Gw != nil && !way[0].Gw.IsUnspecified() || len(way[0].MultiPath) > 0), err
+	return len(way) > 0 && (way[0].Gw != nil && !way[0].Gw.IsUnspecified() || way[0].Via != nil || len(way[0].MultiPath) > 0), err
 }
 
 func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed bool, err error) {

@@ -90,7 +90,7 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 		if inKernel {
 			d.backend, err = openKernel()
 		} else {
-			d.backend, err = openUserspace(mtu, d.Log)
+			d.backend, err = openUserspace(mtu, link != nil || d.index != 0, d.Log)
 		}
 		if err != nil {
 			return err

@@ -13,7 +13,11 @@ import (
 )
 
 // userspace is wireguard-go on a persistent TUN link.
-type userspace struct{ device *device.Device }
+type userspace struct {
+	device *device.Device
+	// restarted says that peers may have sessions with an earlier process. They would use these for another 15 s.
+	restarted bool
+}
 
 // sizedTUN knows its MTU before the link has it.
 type sizedTUN struct {
@@ -24,7 +28,7 @@ type sizedTUN struct {
 func (t sizedTUN) MTU() (int, error) { return t.mtu, nil }
 
 // openUserspace does not monitor the link. So sockets open only on the caller's thread, in its network namespace.
-func openUserspace(mtu int, log *slog.Logger) (backend, error) {
+func openUserspace(mtu int, restarted bool, log *slog.Logger) (backend, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open /dev/net/tun: %w", err)
@@ -45,11 +49,11 @@ func openUserspace(mtu int, log *slog.Logger) (backend, error) {
 	// Most errors concern one packet to a peer that is away.
 	failed := func(format string, args ...any) { log.Debug("WireGuard failed", "error", fmt.Sprintf(format, args...)) }
 	logger := &device.Logger{Verbosef: device.DiscardLogf, Errorf: failed}
-	return userspace{device.NewDevice(sizedTUN{link, mtu}, conn.NewDefaultBind(), logger)}, nil
+	return &userspace{device.NewDevice(sizedTUN{link, mtu}, conn.NewDefaultBind(), logger), restarted}, nil
 }
 
 // configure speaks WireGuard's cross-platform configuration protocol.
-func (u userspace) configure(c wgtypes.Config) error {
+func (u *userspace) configure(c wgtypes.Config) error {
 	var b strings.Builder
 	if c.PrivateKey != nil {
 		fmt.Fprintf(&b, "private_key=%x\nlisten_port=%d\n", c.PrivateKey[:], *c.ListenPort)
@@ -68,9 +72,17 @@ func (u userspace) configure(c wgtypes.Config) error {
 	if err := u.device.IpcSet(b.String()); err != nil {
 		return err
 	}
+	if u.restarted && len(c.Peers) > 0 {
+		u.restarted = false
+		for _, p := range c.Peers {
+			if peer := u.device.LookupPeer(device.NoisePublicKey(p.PublicKey)); peer != nil {
+				peer.SendKeepalive() // begins with a handshake
+			}
+		}
+	}
 	return u.device.Up()
 }
 
-func (userspace) peers() ([]wgtypes.Peer, error) { return nil, nil }
+func (*userspace) peers() ([]wgtypes.Peer, error) { return nil, nil }
 
-func (u userspace) close() { u.device.Close() }
+func (u *userspace) close() { u.device.Close() }
