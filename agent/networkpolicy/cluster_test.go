@@ -1,12 +1,14 @@
 package networkpolicy_test
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
 
+	"github.com/google/nftables"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -57,6 +59,7 @@ type node struct {
 	proxy    *proxy.Proxy
 	enforcer *networkpolicy.Enforcer
 	watching bool
+	refusal  error // of the kernel
 }
 
 // cluster has two dual-stack nodes, a machine outside, and the pods a, b and c in each of the namespaces x, y and z.
@@ -132,7 +135,10 @@ func (c *cluster) start(t *testing.T, n *node) {
 
 func (c *cluster) newEnforcer(t *testing.T, n *node) *networkpolicy.Enforcer {
 	e, err := networkpolicy.New(networkpolicy.Config{NodeIPs: n.host.addrs, PodCIDRs: dualstack.PodSubnets(n.object), DNS: dnsAddr.Addr(),
-		ProxyMark: network.LocalMark, Transact: n.net.Transact, Enter: n.host.ns.Do,
+		ProxyMark: network.LocalMark, Enter: n.host.ns.Do,
+		Transact: func(build func(*nftables.Conn) error) error {
+			return n.net.Transact(func(c *nftables.Conn) error { return errors.Join(build(c), n.refusal) })
+		},
 		LocalPods: func() map[string]networkpolicy.LocalPod {
 			local := map[string]networkpolicy.LocalPod{}
 			for _, p := range c.pods {

@@ -42,7 +42,7 @@ var ErrIncomplete = errors.New("the node has not yet read the cluster's NetworkP
 // The modes of an Enforcer.
 const (
 	idle      int32 = iota // there is no table
-	inherited              // the table is the last agent's, so the proxies permit nothing yet
+	inherited              // the table is the last agent's, so the proxies permit only the local pods that it leaves open
 	enforcing
 )
 
@@ -54,12 +54,15 @@ type Enforcer struct {
 	wake  chan struct{}
 	ready chan struct{}
 
+	isolated *isolatedLinks // nil unless New has read a table
+
 	queueMu sync.Mutex
 	queue   []func()
 
 	// A writer of the model holds both locks, and a reader holds either.
 	modelMu sync.RWMutex
 	model   *model
+	open    openPods // decides in place of the model while the table is inherited
 
 	mu           sync.Mutex // guards what follows
 	destinations map[destination][]netip.AddrPort
@@ -84,13 +87,16 @@ func New(cfg Config, log *slog.Logger) (*Enforcer, error) {
 	}
 	if exists {
 		e.mode.Store(inherited)
+		if err := cfg.Enter(func() (err error) { e.isolated, err = readIsolatedLinks(&nftables.Conn{}); return err }); err != nil {
+			log.Warn("host ports are refused until a server gives the NetworkPolicies", "error", err)
+		}
 	} else {
 		close(e.ready)
 	}
 	return e, nil
 }
 
-// Ready is closed once Permits no longer refuses everything, as it does while the table is the last agent's.
+// Ready is closed once Permits no longer depends on the last agent's table, which tells nothing of other nodes' pods.
 func (e *Enforcer) Ready() <-chan struct{} { return e.ready }
 
 func (e *Enforcer) setMode(mode int32) {
@@ -113,11 +119,15 @@ func (e *Enforcer) PermitsSite(backend netip.AddrPort) bool {
 }
 
 func (e *Enforcer) permits(client netip.Addr, protocol uint8, backend netip.AddrPort, site bool) bool {
-	if mode := e.mode.Load(); mode != enforcing {
-		return mode == idle
+	mode := e.mode.Load()
+	if mode == idle {
+		return true
 	}
 	e.modelMu.RLock()
 	defer e.modelMu.RUnlock()
+	if mode == inherited {
+		return e.open[backend.Addr()][ingress] && (!e.model.isLocal(client) || e.open[client][egress])
+	}
 	return e.model.permits(client, protocol, backend, site)
 }
 
@@ -172,12 +182,24 @@ func (e *Enforcer) Sync() error {
 	case e.policiesListed && e.peersListed:
 		err = e.enforce()
 	default:
+		e.followInheritedTable()
 		return ErrIncomplete
 	}
 	if err != nil {
 		return fmt.Errorf("write the nftables table %s: %w", TableName, err)
 	}
 	return nil
+}
+
+// followInheritedTable keeps the host ports of static pods working without a server.
+func (e *Enforcer) followInheritedTable() {
+	if e.isolated == nil || e.mode.Load() != inherited {
+		return
+	}
+	open := e.isolated.openPods(e.cfg.LocalPods())
+	e.modelMu.Lock()
+	defer e.modelMu.Unlock()
+	e.open = open
 }
 
 func (e *Enforcer) stop() error {
@@ -242,7 +264,7 @@ func (e *Enforcer) Has(namespace string, policies []networkingv1.NetworkPolicy) 
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	var have map[string]*policy
-	if ns := e.model.namespaces[namespace]; ns != nil && e.ruleset != nil {
+	if ns := e.model.namespaces[namespace]; ns != nil && e.ruleset != nil && e.ruleset.table.installed {
 		have = ns.policies
 	}
 	return len(have) == len(policies) && !slices.ContainsFunc(policies, func(np networkingv1.NetworkPolicy) bool {

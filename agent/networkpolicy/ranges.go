@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // addrRange includes both ends, which are of one family.
@@ -15,14 +17,7 @@ func (r addrRange) String() string { return r.first.String() + "-" + r.last.Stri
 // ranges is sorted. Its elements neither overlap nor touch, as an interval set of nftables requires.
 type ranges []addrRange
 
-func rangeOf(p netip.Prefix) addrRange {
-	raw := p.Addr().AsSlice()
-	for bit := p.Bits(); bit < p.Addr().BitLen(); bit++ {
-		raw[bit/8] |= 0x80 >> (bit % 8)
-	}
-	last, _ := netip.AddrFromSlice(raw)
-	return addrRange{p.Masked().Addr(), last}
-}
+func rangeOf(p netip.Prefix) addrRange { return addrRange{p.Masked().Addr(), dualstack.Last(p)} }
 
 // rangesOf returns a block without its exceptions. An invalid block is empty.
 func rangesOf(block *networkingv1.IPBlock) ranges {

@@ -50,7 +50,7 @@ func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrP
 	toOverlay := slices.Concat(l4Protocol.is(unix.IPPROTO_UDP), serverPort.is(portBytes(overlayPort)...))
 	// An accept ends only its own base chain, so a forwarded packet has to pass both directions.
 	for d, link := range [directions]field{ingress: outputLink, egress: inputLink} {
-		r.pods[d] = t.verdictMap(fmt.Sprint(direction(d), "_pods"), link)
+		r.pods[d] = t.verdictMap(podsMap(direction(d)), link)
 		t.baseChain(fmt.Sprint("forward_", direction(d)), nftables.ChainHookForward, func(c *object) {
 			c.rule(established, accept)
 			c.rule(toOverlay, jump(c.use(overlay)))

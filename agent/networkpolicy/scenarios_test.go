@@ -221,3 +221,23 @@ func TestLargeSetsChangeByElements(t *testing.T) {
 		t.Errorf("%d of the pods are left, want 1", n)
 	}
 }
+
+func TestInheritedTableLeavesOtherPodsOpen(t *testing.T) {
+	c := newCluster(t)
+	xa, yb, za := c.pods[0], c.pods[4], c.pods[6]
+	c.setPolicy(t, "z", "p", out)
+	c.apply(t, in)
+	e := c.newEnforcer(t, c.nodes[0])
+	if err := e.Sync(); !errors.Is(err, networkpolicy.ErrIncomplete) {
+		t.Fatal(err)
+	}
+	for pair, want := range map[[2]*host]bool{
+		{c.outside, yb}: true, {xa, za}: true, {c.outside, xa}: false, {za, yb}: false, {yb, c.pods[3]}: false,
+	} {
+		for i, from := range pair[0].addrs {
+			if got := e.Permits(from, unix.IPPROTO_TCP, netip.AddrPortFrom(pair[1].addrs[i], 80)); got != want {
+				t.Errorf("%s to %s: permitted is %t", pair[0].name, pair[1].name, got)
+			}
+		}
+	}
+}

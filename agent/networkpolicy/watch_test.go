@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	networkingv1 "k8s.io/api/networking/v1"
+
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/internal/client"
 )
@@ -62,6 +64,19 @@ func TestPodWaitsForALaggingWatch(t *testing.T) {
 	close(caughtUp)
 	must(t, networkpolicy.AwaitPolicies(t.Context(), api, e, xa.pod, false))
 	connects(t, xa, ya.addrs, 80)
+}
+
+func TestPolicyCountsOnlyOnceTheKernelHasIt(t *testing.T) {
+	c := newCluster(t)
+	n := c.nodes[0]
+	c.apply(t, in)
+	c.setPolicy(t, "x", "p", out)
+	for _, n.refusal = range []error{errors.New("out of memory"), nil} {
+		err := n.enforcer.Sync()
+		if has := n.enforcer.Has("x", []networkingv1.NetworkPolicy{*c.policies["xp"]}); has != (n.refusal == nil) {
+			t.Errorf("Has is %t after a Sync with the result %v", has, err)
+		}
+	}
 }
 
 func TestPodsStartWithOlderServers(t *testing.T) {
