@@ -2,5 +2,5 @@
 // a Service's status.
 //
 // The leader records its decisions in the status and nowhere else. An entry with ports is a node's address, and an entry
-// without ports is the Service's own. All functions are pure.
+// without ports is the Service's own. The package holds no state.
 package loadbalancer

@@ -8,11 +8,14 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
 	// Condition of a Service says whether Holt has given it addresses, or why not.
 	Condition = "LoadBalancerReady"
+	// Edited is the Condition's reason from an edit that starts a new claim until the leader's decision.
+	Edited = "Edited"
 	// RangeAnnotation names the range of a Service's addresses.
 	RangeAnnotation = "holt.dev/load-balancer-range"
 	// AddressesAnnotation lists the addresses that a Service asks for, one of each family.
@@ -52,6 +55,26 @@ func Owned(svc *corev1.Service) bool {
 	}
 	text, _, _ := strings.Cut(c.Message, addressesMark)
 	return c.Message == Message(text, svc.Status.LoadBalancer.Ingress)
+}
+
+// RenewClaim marks an edit by which a Service asks for something new. Otherwise the claim would be as old as the Service
+// or its last refusal, and could take a port from a site. svc must have its own copy of old's status.
+func RenewClaim(svc, old *corev1.Service) {
+	if svc.Spec.Type != old.Spec.Type {
+		meta.RemoveStatusCondition(&svc.Status.Conditions, Condition)
+		if svc.Spec.Type == corev1.ServiceTypeLoadBalancer && svc.Spec.LoadBalancerClass == nil {
+			svc.Status.Conditions = append(svc.Status.Conditions,
+				metav1.Condition{Type: Condition, Status: metav1.ConditionFalse, Reason: Edited, LastTransitionTime: old.CreationTimestamp})
+		}
+	} else if c := meta.FindStatusCondition(svc.Status.Conditions, Condition); c != nil && c.Status == metav1.ConditionFalse && !sameClaim(svc, old) {
+		c.Reason = Edited
+	}
+}
+
+func sameClaim(a, b *corev1.Service) bool {
+	differs := func(annotation string) bool { return a.Annotations[annotation] != b.Annotations[annotation] }
+	return a.Spec.LoadBalancerIP == b.Spec.LoadBalancerIP && !differs(RangeAnnotation) && !differs(AddressesAnnotation) &&
+		slices.EqualFunc(a.Spec.Ports, b.Spec.Ports, func(p, q corev1.ServicePort) bool { return p.Protocol == q.Protocol && p.Port == q.Port })
 }
 
 // HeldPorts returns the ports that the Service holds on the nodes' addresses.

@@ -6,7 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
-	"k8s.io/apimachinery/pkg/api/meta"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -120,9 +119,7 @@ func prepareService(obj, before fsm.Value) {
 	if s.Spec.Type != corev1.ServiceTypeLoadBalancer {
 		s.Status.LoadBalancer = corev1.LoadBalancerStatus{}
 	}
-	if s.Spec.Type != old.Spec.Type {
-		meta.RemoveStatusCondition(&s.Status.Conditions, loadbalancer.Condition)
-	}
+	loadbalancer.RenewClaim(s, old)
 	NormalizeClusterIPs(&s.Spec, &old.Spec)
 	keepNodePorts(&s.Spec, &old.Spec)
 	dropAllocated(&s.Spec, &old.Spec)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -113,4 +115,24 @@ func ServiceRanges(v fsm.View, configured []netip.Prefix) []netip.Prefix {
 		}
 	}
 	return ranges
+}
+
+// MachineAddrs returns the addresses of all nodes and servers.
+func MachineAddrs(v fsm.View) (addrs []netip.Addr) {
+	add := func(text string) {
+		if a, err := netip.ParseAddr(text); err == nil {
+			addrs = append(addrs, a)
+		}
+	}
+	for o := range v.List("nodes", "") {
+		for _, a := range o.Value.(*corev1.Node).Status.Addresses {
+			add(a.Address)
+		}
+	}
+	for o := range v.ByIndex("endpointslices.discovery.k8s.io", ByService, "default/kubernetes") {
+		for _, e := range o.Value.(*discoveryv1.EndpointSlice).Endpoints {
+			add(e.Addresses[0])
+		}
+	}
+	return addrs
 }

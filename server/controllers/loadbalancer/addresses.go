@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
@@ -22,13 +22,14 @@ type addressPool struct {
 	ranges    []lb.Range
 	holders   map[netip.Addr]*corev1.Service
 	requested map[netip.Addr]bool
-	machines  func() map[string]bool  // the addresses of nodes and servers
-	cursors   map[lb.Range]netip.Addr // where the search of a range goes on
+	machines  func() sets.Set[netip.Addr] // the addresses of nodes and servers
+	cursors   map[lb.Range]netip.Addr     // where the search of a range goes on
 }
 
 func newAddressPool(v fsm.View, ranges []lb.Range, virtualIP netip.Addr, all []*corev1.Service) *addressPool {
 	p := &addressPool{ranges: ranges, holders: map[netip.Addr]*corev1.Service{}, requested: map[netip.Addr]bool{},
-		cursors: map[lb.Range]netip.Addr{}, machines: sync.OnceValue(func() map[string]bool { return machines(v, virtualIP) })}
+		cursors:  map[lb.Range]netip.Addr{},
+		machines: sync.OnceValue(func() sets.Set[netip.Addr] { return sets.New(kinds.MachineAddrs(v)...).Insert(virtualIP) })}
 	for _, svc := range all {
 		for _, a := range statusAddresses(svc) {
 			p.holders[a] = cmp.Or(p.holders[a], svc)
@@ -39,21 +40,6 @@ func newAddressPool(v fsm.View, ranges []lb.Range, virtualIP netip.Addr, all []*
 		}
 	}
 	return p
-}
-
-func machines(v fsm.View, virtualIP netip.Addr) map[string]bool {
-	used := map[string]bool{virtualIP.String(): true}
-	for o := range v.List("nodes", "") {
-		for _, a := range o.Value.(*corev1.Node).Status.Addresses {
-			used[a.Address] = true
-		}
-	}
-	for o := range v.ByIndex(endpointSlices, kinds.ByService, "default/kubernetes") {
-		for _, e := range o.Value.(*discoveryv1.EndpointSlice).Endpoints {
-			used[e.Addresses[0]] = true
-		}
-	}
-	return used
 }
 
 // requests returns the addresses that the Service asks for. ok is false unless each has another of the Service's families.
@@ -126,6 +112,10 @@ func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, r
 	})
 	preferred := cmp.Or(request, old)
 	inRange := slices.ContainsFunc(ranges, func(r lb.Range) bool { return r.Contains(preferred) })
+	isDefault := func(r lb.Range) bool { return r.Name == lb.DefaultRange }
+	if name == "" && !inRange && !request.IsValid() && slices.ContainsFunc(p.ranges, isDefault) {
+		ranges = slices.DeleteFunc(ranges, func(r lb.Range) bool { return !isDefault(r) }) // other ranges need their name
+	}
 	switch holder := p.holders[request]; {
 	case len(ranges) == 0:
 		return a, refusal("NoRange", "There is no %s range named %.63q. Add it to the ConfigMap kube-system/%s, or to --load-balancer-range on all servers.",
@@ -133,10 +123,10 @@ func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, r
 	case inRange && preferred == old:
 		return old, failure
 	case !request.IsValid():
-		return p.anyOf(ranges, name), refusal("RangeFull", "The Service's ranges have no free %s address. Add a range or delete a Service.", family)
+		return p.anyOf(ranges), refusal("RangeFull", "The Service's ranges have no free %s address. Add a range or delete a Service.", family)
 	case !inRange:
 		return a, refusal("AddressNotInRange", "%s is outside the ranges that the Service may use. Ask for another address or add a range.", request)
-	case p.machines()[request.String()]:
+	case p.machines().Has(request):
 		return a, refusal("AddressInUse", "%s belongs to a node or a server. Ask for another address.", request)
 	case holder != nil:
 		return a, refusal("AddressInUse", "%s belongs to Service %s/%s. Ask for another address.", request, holder.Namespace, holder.Name)
@@ -144,15 +134,11 @@ func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, r
 	return request, failure
 }
 
-// anyOf returns the lowest free address, or the zero address. If there is a default range, other ranges need their name.
-func (p *addressPool) anyOf(ranges []lb.Range, name string) netip.Addr {
-	onlyDefault := name == "" && slices.ContainsFunc(p.ranges, func(r lb.Range) bool { return r.Name == lb.DefaultRange })
+// anyOf returns the lowest free address, or the zero address.
+func (p *addressPool) anyOf(ranges []lb.Range) netip.Addr {
 	for _, r := range ranges {
-		if onlyDefault && r.Name != lb.DefaultRange {
-			continue
-		}
 		for a := cmp.Or(p.cursors[r], r.First); r.Contains(a); a = a.Next() {
-			if p.cursors[r] = a; p.holders[a] == nil && !p.requested[a] && !p.machines()[a.String()] {
+			if p.cursors[r] = a; p.holders[a] == nil && !p.requested[a] && !p.machines().Has(a) {
 				return a
 			}
 		}

@@ -131,12 +131,12 @@ func byAge(v fsm.View, now time.Time) []*corev1.Service {
 	return all
 }
 
-// claimedSince returns the time since which the Service wants what it lacks. An edit of a served Service is a new claim.
+// claimedSince returns the time since which the Service wants what it lacks. An edit is a new claim.
 func claimedSince(svc *corev1.Service, now time.Time) time.Time {
 	switch c := meta.FindStatusCondition(svc.Status.Conditions, lb.Condition); {
 	case c == nil:
 		return svc.CreationTimestamp.Time
-	case c.Status == metav1.ConditionFalse:
+	case c.Status == metav1.ConditionFalse && c.Reason != lb.Edited:
 		return c.LastTransitionTime.Time
 	}
 	return now
@@ -154,6 +154,9 @@ func (d decision) write(p *controllers.Plan, svc *corev1.Service, now time.Time)
 		c.Message = d.text // the addresses are not Holt's
 	}
 	conditions := slices.Clone(svc.Status.Conditions)
+	if old := meta.FindStatusCondition(conditions, lb.Condition); old != nil && old.Reason == lb.Edited {
+		old.LastTransitionTime = c.LastTransitionTime // SetStatusCondition keeps the time of an unchanged status
+	}
 	var changed bool
 	if d.status == "" {
 		changed = meta.RemoveStatusCondition(&conditions, lb.Condition)

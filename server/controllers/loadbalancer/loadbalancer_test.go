@@ -175,3 +175,27 @@ func TestOtherControllersKeepTheirStatus(t *testing.T) {
 	w.expect("web", "-", "")
 	w.expect("theirs", "- 203.0.113.1", "")
 }
+
+func TestEditTakesNoPortFromASite(t *testing.T) {
+	site := portclaim.Claim{Kind: "Ingress", Namespace: "shop", Name: "web", Since: time.Now().Add(time.Hour)}
+	for before, edit := range map[string]string{
+		"type: ClusterIP": "type: LoadBalancer", "ports: [{port: 6443}]": "ports: [{port: 80}]", "loadBalancerIP: 192.0.2.9": `loadBalancerIP: ""`,
+	} {
+		t.Run(edit, func(t *testing.T) {
+			w := newWorld(t, loadbalancer.Config{Reserved: portclaim.Reserved{6443},
+				Sites: []portclaim.Sites{{Oldest: func(fsm.View, int32) (portclaim.Claim, bool) { return site, true }}}})
+			w.apply("web", before)
+			w.Settle(nil, w.loop)
+			w.Now = site.Since.Add(time.Hour)
+			w.apply("web", edit)
+			w.expect("web", "PortInUse", "Ingress shop/web")
+		})
+	}
+}
+
+func TestDefaultRangeLacksAFamily(t *testing.T) {
+	w := newWorld(t, loadbalancer.Config{})
+	w.ranges(map[string]string{"default": "192.0.2.9", "public": "2001:db8::/64"})
+	w.apply("web", "ipFamilies: [IPv6]")
+	w.expect("web", "NoRange", `no IPv6 range named "default"`)
+}
