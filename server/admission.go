@@ -53,7 +53,7 @@ func newAdmission(s *server, log admissionLog, authz *auth.Authorizer) (admissio
 			admission.OneDefaultPriority(),
 			admission.ClaimResize(),
 			admission.ACMESettings(),
-			admission.ServiceCIDRs(s.cfg.clusterCIDRs(), s.cfg.Bind),
+			admission.ServiceCIDRs(s.cfg.clusterCIDRs(), balancerRanges(s.cfg.LoadBalancerRanges), s.cfg.Bind, s.cfg.VirtualIP),
 			admission.LoadBalancerRanges(s.cfg.clusterCIDRs()),
 			admission.Sites(),
 			gateway.Admission(gatewayConfig(s)),

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holt-project/holt/fsm"
 	lb "github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/gateway"
@@ -26,6 +27,10 @@ func validateLoadBalancers(c *Config) error {
 		return fmt.Errorf("--load-balancer-range: %w", err)
 	}
 	return nil
+}
+
+func balancerRanges(flags []lb.Range) func(fsm.View) []lb.Range {
+	return func(v fsm.View) []lb.Range { return portclaim.Ranges(v, flags) }
 }
 
 // serviceControllers lists the control loops of Services' addresses.

@@ -21,6 +21,9 @@ func LoadBalancerRanges(pods []netip.Prefix) Step {
 		if !ok || a.Operation == Delete || m.Namespace != metav1.NamespaceSystem || m.Name != loadbalancer.RangesConfigMap {
 			return nil
 		}
+		if errs := kinds.RequireText(m); len(errs) > 0 {
+			return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), m.Name, errs)
+		}
 		ranges, err := loadbalancer.ParseRanges(m.Data)
 		if err = cmp.Or(err, loadbalancer.CheckOverlap(ranges, kinds.ServiceRanges(a.View, pods))); err == nil {
 			return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
@@ -169,12 +170,21 @@ func TestAllocationDoesNotReadAllServices(t *testing.T) {
 func TestRangesThatCannotWork(t *testing.T) {
 	w := newWorld("10.0.0.0/24", admission.DefaultNodePorts)
 	pods := []netip.Prefix{netip.MustParsePrefix("10.42.0.0/16")}
-	steps := []admission.Step{admission.LoadBalancerRanges(pods), admission.ServiceCIDRs(pods, netip.MustParseAddr("192.0.2.1"))}
+	balancers := func(fsm.View) []loadbalancer.Range {
+		return []loadbalancer.Range{{First: netip.MustParseAddr("203.0.113.8"), Last: netip.MustParseAddr("203.0.113.9")}}
+	}
+	w.add(t, &discoveryv1.EndpointSlice{Endpoints: []discoveryv1.Endpoint{{Addresses: []string{"198.51.100.2"}}},
+		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "kubernetes", Labels: map[string]string{discoveryv1.LabelServiceName: "kubernetes"}}})
+	steps := []admission.Step{admission.LoadBalancerRanges(pods), admission.ServiceCIDRs(pods, balancers, netip.MustParseAddr("192.0.2.1"))}
 	ranges := func(text string) fsm.Value {
 		return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: loadbalancer.RangesConfigMap},
 			Data: map[string]string{"a": text}}
 	}
+	utf16 := ranges("").(*corev1.ConfigMap)
+	utf16.BinaryData = map[string][]byte{"b": []byte("\xff\xfe1\x00")}
 	for obj, valid := range map[fsm.Value]bool{ranges("192.0.2.9"): true, ranges("x"): false, ranges("10.42.1.0/24"): false,
+		serviceCIDR("a", "203.0.113.0/24"): false, serviceCIDR("a", "198.51.100.0/24"): false,
+		utf16: false, serviceCIDR("a", "127.0.0.0/16"): false, serviceCIDR("a", "ff02::/112"): false,
 		serviceCIDR("a", "10.44.0.0/16"): true, serviceCIDR("a", "10.0.0.0/8"): false, serviceCIDR("a", "192.0.2.0/24"): false} {
 		a := &admission.Attributes{Operation: admission.Create, Kind: kinds.Builtin().Of(obj), Object: obj, View: w.store.View()}
 		if err := admission.Run(t.Context(), steps, a); (err == nil) != valid {

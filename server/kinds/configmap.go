@@ -55,6 +55,7 @@ func validateConfigMap(obj fsm.Value) field.ErrorList {
 		errs = append(errs, invalid(field.NewPath("binaryData").Key(key), key, validation.IsConfigMapKey(key))...)
 	}
 	if cm.Namespace == dnssettings.Namespace && cm.Name == dnssettings.Name {
+		errs = append(errs, RequireText(cm)...)
 		_, problems := dnssettings.Parse(cm.Data)
 		for _, problem := range problems {
 			errs = append(errs, field.Invalid(field.NewPath("data"), field.OmitValueType{}, problem))
@@ -64,6 +65,14 @@ func validateConfigMap(obj fsm.Value) field.ErrorList {
 		errs = append(errs, field.TooLong(field.NewPath(""), "", maxData))
 	}
 	return errs
+}
+
+// RequireText refuses binaryData in a ConfigMap with settings of Holt. kubectl puts a UTF-16 file there.
+func RequireText(cm *corev1.ConfigMap) field.ErrorList {
+	if len(cm.BinaryData) == 0 {
+		return nil
+	}
+	return field.ErrorList{field.Forbidden(field.NewPath("binaryData"), "Holt reads only data: save the file as UTF-8")}
 }
 
 const whenImmutable = "field is immutable when `immutable` is set"

@@ -1,6 +1,7 @@
 package kinds
 
 import (
+	"fmt"
 	"net/netip"
 	"time"
 
@@ -30,6 +31,8 @@ func networkPolicy() *Kind {
 		Validate: func(obj fsm.Value) field.ErrorList {
 			return validateNetworkPolicy(&obj.(*networkingv1.NetworkPolicy).Spec, field.NewPath("spec"))
 		},
+		ValidateCreate: func(obj fsm.Value) field.ErrorList { return validatePolicySize(obj, &networkingv1.NetworkPolicy{}) },
+		ValidateUpdate: validatePolicySize,
 		Columns: []metav1.TableColumnDefinition{
 			column("Pod-Selector", "string", networkingv1.NetworkPolicySpec{}.SwaggerDoc()["podSelector"]), ageColumn(),
 		},
@@ -79,6 +82,29 @@ func validateNetworkPolicy(spec *networkingv1.NetworkPolicySpec, path *field.Pat
 		errs = append(errs, oneOf(at.Index(i), kind, networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress)...)
 	}
 	return errs
+}
+
+// validatePolicySize refuses a policy that would hold up a node's pods and Services. The kernel's time to load a policy
+// grows with the square of its rules. A stored policy may keep its size.
+func validatePolicySize(obj, old fsm.Value) field.ErrorList {
+	const mostRules, mostPorts = 1000, 5000
+	rules, ports := policySize(&obj.(*networkingv1.NetworkPolicy).Spec)
+	oldRules, oldPorts := policySize(&old.(*networkingv1.NetworkPolicy).Spec)
+	if rules <= max(mostRules, oldRules) && ports <= max(mostPorts, oldPorts) {
+		return nil
+	}
+	return field.ErrorList{field.Forbidden(field.NewPath("spec"), fmt.Sprintf(
+		"may have at most %d rules and %d ports: list several peers in one rule, and use endPort", mostRules, mostPorts))}
+}
+
+func policySize(spec *networkingv1.NetworkPolicySpec) (rules, ports int) {
+	for _, rule := range spec.Ingress {
+		ports += len(rule.Ports)
+	}
+	for _, rule := range spec.Egress {
+		ports += len(rule.Ports)
+	}
+	return len(spec.Ingress) + len(spec.Egress), ports
 }
 
 // validatePolicyRule checks a rule whose peers are in the field of that name.
