@@ -45,6 +45,7 @@ interrupted, it is removed at once.`,
 	flags.BoolVar(&o.VirtualIP, "virtual-ip", true, "give the API an address that outlives any server")
 	flags.StringVar((*string)(&o.IPFamily), "ip-family", string(localcluster.IPv4), "addresses of nodes, pods and Services: ipv4, ipv6 or dual")
 	flags.BoolVar(&o.LoadBalancers, "load-balancers", false, "give each Service of the type LoadBalancer an address of its own, from .200 to .254")
+	flags.BoolVar(&o.Offline, "offline", false, "keep the packets and DNS queries of hosts and pods on this machine")
 	flags.StringVar(&o.Images, "images", "", "folder of image archives that every agent imports")
 	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "write the kubeconfig to this new file too; holt down removes it")
 	flags.StringVar(&pool, "subnet-pool", localcluster.DefaultPool, "prefix that the sandbox's /24 is taken from")

@@ -34,7 +34,7 @@ func TestTour(t *testing.T) {
 	})
 
 	makeRun := []string{
-		"bin/holt up --images " + programs.Images + " --kubeconfig bin/kubeconfig",
+		"bin/holt up --offline --images " + programs.Images + " --kubeconfig bin/kubeconfig",
 		"bin/kubectl --kubeconfig bin/kubeconfig apply -f examples/",
 		"bin/kubectl --kubeconfig bin/kubeconfig rollout status deployment/whoami",
 	}

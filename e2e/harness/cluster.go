@@ -47,12 +47,12 @@ type Size struct {
 	IPFamily localcluster.IPFamily
 }
 
-// Up starts a cluster. Its caller calls Down.
+// Up starts a cluster that reaches nothing beyond this machine. Its caller calls Down.
 func Up(ctx context.Context, p Programs, name string, size Size, log *slog.Logger) (*Cluster, error) {
 	s, err := localcluster.Up(ctx, localcluster.Options{
 		Name: name, Servers: size.Servers, Agents: size.Agents, Binary: p.Holt, Images: p.Images, Log: log,
 		ServerAgents: size.Combined, VirtualIP: size.Combined, IPFamily: size.IPFamily, LoadBalancers: size.LoadBalancers,
-		AgentFlags: size.AgentFlags,
+		AgentFlags: size.AgentFlags, Offline: true,
 	})
 	if err != nil {
 		return nil, err

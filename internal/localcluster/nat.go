@@ -27,7 +27,7 @@ const (
 	forwardMark = "restore_ip_forward"
 )
 
-// setForwarding lets the cluster's hosts reach what the machine reaches, under the machine's address.
+// setForwarding lets the cluster's hosts reach what the machine reaches, under the machine's address, unless it is offline.
 // The machine's lock must be held.
 func (l lan) setForwarding() error {
 	conn, err := nftables.New()
@@ -48,6 +48,9 @@ func (l lan) setForwarding() error {
 		Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource,
 	})
 	conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: masquerade(l.subnet, l.bridge)})
+	if l.offline {
+		dropLeaving(conn, table, l.bridge)
+	}
 	if !on || len(marked) > 0 {
 		conn.AddChain(&nftables.Chain{Name: forwardMark, Table: table})
 	}
@@ -63,6 +66,9 @@ func (l lan) setForwarding() error {
 // openFirewall lets the bridge through chains that drop by default, as Docker's does. The cluster may work without, so a
 // failure is only a warning.
 func (l lan) openFirewall(log *slog.Logger) {
+	if l.offline { // the warning would name the cluster's own chain
+		log = slog.New(slog.DiscardHandler)
+	}
 	allow(firewall.Traffic{Name: l.bridge, Interface: l.bridge, Sources: l.subnet}, log)
 	if l.ipv6 { // a machine may show bridged frames to its firewall
 		allow(firewall.Traffic{Name: l.bridge + nameIPv6, Interface: l.bridge, Sources: netip.PrefixFrom(toIPv6(l.subnet.Addr()), 64)}, log)

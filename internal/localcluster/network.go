@@ -43,6 +43,7 @@ type lan struct {
 	subnet  netip.Prefix
 	gateway netip.Addr // the machine's address in it
 	ipv6    bool       // it has an IPv6 subnet too, which the machine does not route
+	offline bool       // the machine forwards nothing from it
 }
 
 // claimedElsewhere returns the folder of another cluster of this name whose bridge is there, or "".
@@ -113,7 +114,10 @@ func (l lan) connect(h hostRecord) error {
 		if err := l.plugIn(h, ns, inside); err != nil {
 			return err
 		}
-		return l.configureUplink(h, inside)
+		if err := l.configureUplink(h, inside); err != nil || !l.offline {
+			return err
+		}
+		return blockResolvers(inside)
 	})
 	if err != nil {
 		return fmt.Errorf("connecting %s: %w", h.Name, err)

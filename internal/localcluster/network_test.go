@@ -193,3 +193,28 @@ func TestKillIsSilent(t *testing.T) {
 		t.Errorf("the data folder lost something: %v", err)
 	}
 }
+
+func TestOfflineClusterReachesOnlyTheMachine(t *testing.T) {
+	outside := newOutside(t)
+	localcluster.SetMachineResolver(t, "192.0.2.53")
+	for offline, patience := range map[bool]time.Duration{true: 200 * time.Millisecond, false: time.Minute} {
+		o := options()
+		o.Offline = offline
+		s := up(t, o)
+		dialEcho(t, host(t, s, "server-1"))
+		inHost(t, host(t, s, "agent-1"), func() {
+			for network, addr := range map[string]string{"tcp": outside.Addr().String(), "udp": "192.0.2.53:53"} {
+				c, err := net.DialTimeout(network, addr, patience)
+				if err == nil {
+					_ = c.Close()
+				}
+				if (err != nil) != offline {
+					t.Errorf("offline is %t, and a connection to %s gives %v", offline, addr, err)
+				}
+			}
+		})
+		if conf, err := os.ReadFile(filepath.Join(s.Dir(), "resolv.conf")); err != nil || (len(conf) == 0) != offline {
+			t.Errorf("offline is %t, and the agents' resolvers are %q, %v", offline, conf, err)
+		}
+	}
+}

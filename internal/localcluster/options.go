@@ -54,6 +54,8 @@ type Options struct {
 	AgentFlags map[string]string
 	// LoadBalancers gives the Services of that type a range in the hosts' network.
 	LoadBalancers bool
+	// Offline keeps the packets and DNS queries of hosts and pods on this machine.
+	Offline bool
 	// ServerAgents runs an agent on each server's host too.
 	ServerAgents bool
 	// Images is a folder that every agent imports images from; "" for none.

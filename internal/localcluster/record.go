@@ -29,6 +29,7 @@ type record struct {
 	Index      int          `json:"index"`
 	Subnet     netip.Prefix `json:"subnet"`
 	IPFamily   IPFamily     `json:"ipFamily,omitempty"`
+	Offline    bool         `json:"offline,omitempty"`
 	Gateway    netip.Addr   `json:"gateway"`
 	Bridge     string       `json:"bridge"`
 	Kubeconfig string       `json:"kubeconfig,omitempty"`
@@ -55,6 +56,7 @@ func plan(o Options, dir string, index int, subnet netip.Prefix) record {
 		Index:      index,
 		Subnet:     subnet,
 		IPFamily:   o.IPFamily,
+		Offline:    o.Offline,
 		Gateway:    subnet.Addr().Next(),
 		Bridge:     bridgeName(index),
 		Kubeconfig: o.Kubeconfig,
@@ -184,7 +186,7 @@ func serverURL(a netip.Addr) string { return "https://" + netip.AddrPortFrom(a, 
 func (r *record) cgroup(h hostRecord) string { return filepath.Join(cgroupTop, r.Name, h.Name) }
 
 func (r *record) lan(dir string) lan {
-	return lan{cluster: r.Name, dir: dir, bridge: r.Bridge, subnet: r.Subnet, gateway: r.Gateway, ipv6: r.IPFamily.hasIPv6()}
+	return lan{cluster: r.Name, dir: dir, bridge: r.Bridge, subnet: r.Subnet, gateway: r.Gateway, ipv6: r.IPFamily.hasIPv6(), offline: r.Offline}
 }
 
 // Files of a cluster's folder.

@@ -82,6 +82,9 @@ func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
+	if o.Offline {
+		resolvers = nil
+	}
 	if err := datadir.WriteFile(filepath.Join(s.dir, resolvConfFile), resolvers); err != nil {
 		return err
 	}
