@@ -73,6 +73,7 @@ func TestIPv6OnlyCluster(t *testing.T) {
 		networkNode{c, host}.shell(t, "ip -4 address flush dev eth0")
 	}
 	testFamilies(t, c, corev1.IPv6Protocol)
+	networkNode{c, c.Agents()[0]}.testPolicy(t, "ipv6", "further-ipv6")
 }
 
 func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily) {
@@ -109,8 +110,7 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 			}
 			return nil
 		}))
-		const domain = ".net.svc.cluster.local." // a full name is never asked of an outside server
-		for _, host := range []string{net.JoinHostPort(web.PodIPs[i].IP, "8080"), name + domain, "further-" + name + domain} {
+		for _, host := range []string{net.JoinHostPort(web.PodIPs[i].IP, "8080"), name, "further-" + name} {
 			n.awaitWget(t, "http://"+host, own) // the answer names the client
 		}
 		port, err := c.NodePort(within(t, bound), "net", name)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -100,4 +101,32 @@ func TestNetworkPolicyAndDNSSettings(t *testing.T) {
 		}
 		return nil
 	}))
+}
+
+// familyPolicy takes the label of the pods that may connect. It isolates all pods in both directions.
+const familyPolicy = `apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: all}
+spec:
+  podSelector: {}
+  ingress: [{from: [{podSelector: {matchLabels: {app: %s}}}]}]
+  egress: [{to: [{podSelector: {}}]}, {ports: [{port: dns, protocol: UDP}]}]
+`
+
+// testPolicy needs the familyPods, and the hosts of Services that lead to the server.
+func (n networkNode) testPolicy(t *testing.T, hosts ...string) {
+	t.Helper()
+	web, err := n.cluster.Pods(within(t, bound), "net", "app=web")
+	must(t, err)
+	for _, addr := range web[0].Status.PodIPs {
+		hosts = append(hosts, net.JoinHostPort(addr.IP, "8080"))
+	}
+	n.apply(t, familyPolicy, "nobody")
+	for _, host := range hosts {
+		n.awaitOutput(t, "Client.Timeout", "exec", "-n", "net", "client", "--", "toolbox", "wget", "-timeout", "300ms", "http://"+host)
+	}
+	n.apply(t, familyPolicy, "client")
+	for _, host := range hosts {
+		n.awaitWget(t, "http://"+host, "pod=web")
+	}
 }

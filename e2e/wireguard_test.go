@@ -45,4 +45,5 @@ func TestWireGuardAndExternalIPs(t *testing.T) {
 	if strings.Contains(rules, "198.51.100.7") {
 		t.Error("the node serves an address that is not allowed")
 	}
+	n.testPolicy(t, "web", "203.0.113.7")
 }
