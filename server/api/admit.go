@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -39,11 +40,21 @@ func (ad admitter) admit(ctx context.Context, r *request, a *admission.Attribute
 	if err := ad.runPhase(ctx, "validate", chain.Validate, a); err != nil {
 		return err
 	}
-	if a.Kind.Warnings != nil && a.Object != nil && a.Subresource == "" &&
-		(a.Old == nil || a.Old.GetGeneration() != a.Object.GetGeneration()) {
-		a.Warnings = append(a.Warnings, a.Kind.Warnings(a.Object)...)
+	if a.Kind.Warnings != nil && a.Object != nil && a.Subresource == "" {
+		a.Warnings = append(a.Warnings, warningsOf(a)...)
 	}
 	return nil
+}
+
+// warningsOf returns all warnings of a new generation. A kind without generations gets the warnings that an update adds.
+func warningsOf(a *admission.Attributes) []string {
+	switch {
+	case a.Old == nil || a.Old.GetGeneration() != a.Object.GetGeneration():
+		return a.Kind.Warnings(a.Object)
+	case a.Object.GetGeneration() != 0:
+		return nil
+	}
+	return slices.DeleteFunc(a.Kind.Warnings(a.Object), func(w string) bool { return slices.Contains(a.Kind.Warnings(a.Old), w) })
 }
 
 // admitBody shows a body that is not stored to webhooks and policies, and reports whether they changed it.

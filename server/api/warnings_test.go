@@ -40,3 +40,14 @@ func TestEmptyPullSecretIsAWarning(t *testing.T) {
 		t.Errorf("warning %q", got)
 	}
 }
+
+func TestUpdateWithoutAGenerationWarnsOnce(t *testing.T) {
+	const path = "/api/v1/namespaces/default/services"
+	c := newCluster(t)
+	c.must("POST", path, `{"metadata":{"name":"x"},"spec":{"ports":[{"port":80}]}}`, 201)
+	for i, patch := range []string{`{"spec":{"externalIPs":["198.51.100.7"]}}`, `{"metadata":{"labels":{"new":"1"}}}`} {
+		if got := c.patch("merge-patch+json", path+"/x", patch, 200).header.Get("Warning"); strings.Contains(got, "--allowed-external-ips") != (i == 0) {
+			t.Errorf("%s: warning %q", patch, got)
+		}
+	}
+}
