@@ -103,10 +103,7 @@ func (b *bootstrapper) ensure(ctx context.Context) error {
 }
 
 func (b *bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
-	objs := []fsm.Value{&networkingv1.ServiceCIDR{
-		ObjectMeta: metav1.ObjectMeta{Name: apiService, Finalizers: []string{servicecidr.Finalizer}},
-		Spec:       networkingv1.ServiceCIDRSpec{CIDRs: b.serviceCIDRs.Strings()},
-	}}
+	objs := []fsm.Value{servicecidr.Default(b.serviceCIDRs)}
 	objs = append(objs, kinds.Initial()...)
 	for _, name := range []string{metav1.NamespaceDefault, metav1.NamespaceSystem, metav1.NamespacePublic, corev1.NamespaceNodeLease} {
 		objs = append(objs, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}})

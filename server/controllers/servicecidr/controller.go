@@ -23,6 +23,14 @@ const Finalizer = "networking.k8s.io/service-cidr-finalizer"
 // it finds Services that were admitted just before the deletion.
 const recheck = 5 * time.Second
 
+const defaultName = "kubernetes"
+
+// Default returns the object of the ranges of --service-cidr.
+func Default(configured dualstack.Prefixes) *networkingv1.ServiceCIDR {
+	return &networkingv1.ServiceCIDR{ObjectMeta: metav1.ObjectMeta{Name: defaultName, Finalizers: []string{Finalizer}},
+		Spec: networkingv1.ServiceCIDRSpec{CIDRs: configured.Strings()}}
+}
+
 // New returns the controller of ServiceCIDRs. configured has the ranges of --service-cidr.
 func New(configured []netip.Prefix) controllers.Controller {
 	return controllers.Controller{
@@ -31,6 +39,8 @@ func New(configured []netip.Prefix) controllers.Controller {
 		Plan: func(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan) {
 			if o, ok := v.Get(key); ok {
 				p = plan(v, o.Value.(*networkingv1.ServiceCIDR).DeepCopy(), configured, now)
+			} else if key.Name == defaultName {
+				p.Create(kinds.ServiceCIDRs, Default(configured))
 			}
 			return p
 		},

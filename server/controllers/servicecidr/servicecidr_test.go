@@ -1,6 +1,7 @@
 package servicecidr_test
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -47,6 +48,18 @@ func TestRangeStaysWhileAServiceNeedsIt(t *testing.T) {
 	expect("wide False")
 	c.Delete(ct.Get[*corev1.Service](c, "web"))
 	expect()
+}
+
+func TestDefaultRangeComesBack(t *testing.T) {
+	c, configured := ct.New(t), []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}
+	loop := c.Loop(servicecidr.New(configured))
+	c.Create(servicecidr.Default(configured))
+	c.Delete(ct.Get[*networkingv1.ServiceCIDR](c, "kubernetes"))
+	c.Now = c.Time().Add(time.Hour)
+	c.Settle(nil, loop)
+	if got := ct.Get[*networkingv1.ServiceCIDR](c, "kubernetes"); !meta.IsStatusConditionTrue(got.Status.Conditions, "Ready") {
+		t.Errorf("got %v", got)
+	}
 }
 
 // A backup may be taken between the write of a Service and the write of its IPAddress.
