@@ -38,7 +38,7 @@ type http1Conn struct {
 	bodyEnded  atomic.Bool
 
 	mu           sync.Mutex
-	idle         bool
+	idleSince    time.Time // zero during a request
 	mayWatch     bool
 	owesContinue bool
 }
@@ -90,11 +90,12 @@ func serveHTTP1(s *Server, conn net.Conn, mayBeHTTP2 bool, handler Handler) {
 
 // awaitRequest reports whether the first byte of a request has come.
 func (c *http1Conn) awaitRequest(timeout time.Duration) bool {
-	c.conn.SetReadDeadline(time.Now().Add(timeout))
-	c.setIdle(true)
-	defer c.setIdle(false)
+	now := time.Now()
+	c.conn.SetReadDeadline(now.Add(timeout))
+	c.setIdle(now)
+	defer c.setIdle(time.Time{})
 	if c.server.closing.Err() != nil {
-		return false
+		c.interruptIdle()
 	}
 	for range 5 { // old clients send an empty line after a body
 		next, err := c.reader.Peek(1)
@@ -106,17 +107,17 @@ func (c *http1Conn) awaitRequest(timeout time.Duration) bool {
 	return false
 }
 
-func (c *http1Conn) setIdle(idle bool) {
+func (c *http1Conn) setIdle(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.idle = idle
+	c.idleSince = since
 }
 
 func (c *http1Conn) interruptIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.idle {
-		c.conn.SetReadDeadline(time.Unix(1, 0))
+	if !c.idleSince.IsZero() {
+		c.conn.SetReadDeadline(c.idleSince.Add(requestGrace))
 	}
 }
 

@@ -174,6 +174,21 @@ func TestHTTP1DrainAnswersOneMoreRequest(t *testing.T) {
 	})
 }
 
+// A client that has just connected, or has just got an answer without "Connection: close", is about to send a request.
+func TestHTTP1CloseWaitsForAnExpectedRequest(t *testing.T) {
+	for before, want := range map[string]string{"": "200", get: "200 200"} {
+		connect(t, func(t *testing.T, p *peer) {
+			io.WriteString(p.conn, before)
+			synctest.Wait()
+			p.server.CloseIdle()
+			time.AfterFunc(time.Second/2, func() { io.WriteString(p.conn, get) })
+			if got := p.statuses(); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
+}
+
 // No input may make the server panic or keep a goroutine.
 func FuzzServe(f *testing.F) {
 	for _, c := range http1Cases {

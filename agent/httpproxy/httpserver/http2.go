@@ -23,7 +23,11 @@ const (
 	frameSize    = 16 << 10
 	streamWindow = 256 << 10
 	connWindow   = 1 << 20 // the most of clients' bodies that one connection holds
+	// maxHeadBytes bounds the decoded heads of one connection's handlers. Compression lets few bytes stand for a large head.
+	maxHeadBytes = 2 << 20
 	refundAt     = 32 << 10
+	// minLinger lets the client of a long idle connection read GOAWAY. A sleeping client never closes its side.
+	minLinger = 250 * time.Millisecond
 
 	// The protocol's constants.
 	initialWindow   = 65535
@@ -48,7 +52,10 @@ type http2Conn struct {
 	block     bytes.Buffer // of the encoder
 	streams   map[uint32]*stream
 	handlers  int
+	headBytes int
 	lastID    uint32
+	skippedID uint32 // the highest ID below lastID that the client has not used
+	resetID   uint32 // of the highest stream that the server has reset
 	finalID   uint32 // of the last GOAWAY
 	idleSince time.Time
 	idleTimer *time.Timer
@@ -115,11 +122,12 @@ func (c *http2Conn) flush() {
 
 func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 	defer c.conn.Close()
+	var seen, lastUse time.Time // lastUse is when the end of the last stream was written
 	for closed := false; !closed; {
 		<-c.wake
 		runtime.Gosched() // handlers that are ready add their frames
 		c.mu.Lock()
-		out := c.out
+		out, idleSince := c.out, c.idleSince
 		c.out, closed = output{}, c.closed
 		c.room.Broadcast()
 		c.mu.Unlock()
@@ -127,11 +135,14 @@ func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 			c.locked(c.close)
 			return
 		}
+		if !idleSince.Equal(seen) {
+			seen, lastUse = idleSince, time.Now()
+		}
 	}
 	CloseWrite(c.conn)
 	select {
 	case <-readerDone:
-	case <-time.After(lingerTimeout):
+	case <-time.After(max(lingerTimeout-time.Since(lastUse), minLinger)):
 	}
 }
 

@@ -32,6 +32,9 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, err error
 		if id%2 == 0 {
 			return errProtocol
 		}
+		if id > c.lastID+2 {
+			c.skippedID = id - 2
+		}
 		opens, c.lastID = id > c.lastID, max(id, c.lastID)
 	case http2.FrameData, http2.FrameRSTStream, http2.FrameWindowUpdate:
 		if id > c.lastID || id != 0 && id%2 == 0 {
@@ -54,11 +57,10 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, err error
 		if opens {
 			return c.open(f)
 		}
-		if s != nil { // trailers, which are dropped
-			if !f.StreamEnded() || len(f.PseudoFields()) > 0 {
-				return c.refuse(id, http2.ErrCodeProtocol)
-			}
-			return s.receive(nil, true)
+		return c.receiveTrailers(s, f)
+	case *http2.PriorityFrame:
+		if f.StreamDep == id {
+			return errProtocol // the stream may be idle, and then cannot be reset
 		}
 	case *http2.DataFrame:
 		return c.receiveData(s, f)
@@ -89,11 +91,31 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, err error
 
 // refuse resets a stream for a client's fault. It costs as much as the client's own reset.
 func (c *http2Conn) refuse(id uint32, code http2.ErrCode) error {
-	c.framer.WriteRSTStream(id, code)
+	c.sendReset(id, code)
 	if s := c.streams[id]; s != nil {
 		s.close()
 	}
 	return c.credit.spend()
+}
+
+func (c *http2Conn) sendReset(id uint32, code http2.ErrCode) {
+	c.resetID = max(c.resetID, id)
+	c.framer.WriteRSTStream(id, code)
+}
+
+// receiveTrailers checks headers that open no stream, and drops them. s is nil if the stream is closed.
+func (c *http2Conn) receiveTrailers(s *stream, f *http2.MetaHeadersFrame) error {
+	switch id := f.StreamID; {
+	case s == nil && id <= c.resetID: // the frame may have crossed the reset
+		return c.credit.spend()
+	case s == nil && id <= c.skippedID:
+		return errProtocol
+	case s == nil:
+		return http2.ConnectionError(http2.ErrCodeStreamClosed)
+	case !s.bodyEnded && (!f.StreamEnded() || len(f.PseudoFields()) > 0):
+		return c.refuse(id, http2.ErrCodeProtocol)
+	}
+	return s.receive(nil, true)
 }
 
 func (c *http2Conn) receiveData(s *stream, f *http2.DataFrame) error {
@@ -106,9 +128,11 @@ func (c *http2Conn) receiveData(s *stream, f *http2.DataFrame) error {
 			return err
 		}
 	}
-	if s == nil { // the frame was on its way when the stream was reset
-		c.refund(0, &c.inflow, size)
-		return nil
+	if s == nil {
+		if c.refund(0, &c.inflow, size); f.StreamID <= c.resetID { // the frame may have crossed the reset
+			return nil
+		}
+		return c.refuse(f.StreamID, http2.ErrCodeStreamClosed)
 	}
 	if s.inflow.taken += size; s.inflow.taken > streamWindow {
 		return errFlowControl
@@ -154,19 +178,23 @@ func (c *http2Conn) applySetting(setting http2.Setting) error {
 }
 
 func (c *http2Conn) open(f *http2.MetaHeadersFrame) error {
-	if c.goingAway || len(c.streams) >= maxStreams || c.handlers >= maxHandlers {
+	if c.goingAway || len(c.streams) >= maxStreams || c.handlers >= maxHandlers || c.headBytes >= maxHeadBytes {
 		return c.refuse(f.StreamID, http2.ErrCodeRefusedStream)
 	}
 	s := &stream{conn: c, id: f.StreamID, handler: c.handler, sendWindow: c.newSendWindow, bodyEnded: f.StreamEnded(), expected: -1}
 	if f.Truncated {
 		s.handler = refuseLargeHead
-	} else if !s.parseRequest(f) {
+	} else if f.Priority.StreamDep == s.id || !s.parseRequest(f) {
 		return c.refuse(s.id, http2.ErrCodeProtocol)
 	}
 	s.readable.L = &c.mu
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	c.streams[s.id] = s
 	c.handlers++
+	for _, field := range f.Fields {
+		s.headBytes += int(field.Size())
+	}
+	c.headBytes += s.headBytes
 	c.server.start(s)
 	return nil
 }

@@ -20,13 +20,14 @@ var errStreamClosed = errors.New("the client's stream is closed")
 
 // stream is the Body and the Writer of one request of HTTP/2. Its unexported methods, except run, need the connection's lock.
 type stream struct {
-	conn    *http2Conn
-	id      uint32
-	handler Handler
-	request http.Request
-	ctx     context.Context
-	cancel  context.CancelFunc
-	closed  bool
+	conn      *http2Conn
+	id        uint32
+	handler   Handler
+	request   http.Request
+	ctx       context.Context
+	cancel    context.CancelFunc
+	closed    bool
+	headBytes int
 
 	readable     sync.Cond
 	body         bytes.Buffer
@@ -45,6 +46,7 @@ type stream struct {
 func (s *stream) run() {
 	defer s.conn.locked(func() {
 		s.conn.handlers--
+		s.conn.headBytes -= s.headBytes
 		s.reset(http2.ErrCodeInternal)
 	})
 	if s.ctx.Err() == nil {
@@ -54,7 +56,7 @@ func (s *stream) run() {
 
 func (s *stream) reset(code http2.ErrCode) {
 	if !s.closed {
-		s.conn.framer.WriteRSTStream(s.id, code)
+		s.conn.sendReset(s.id, code)
 		s.close()
 	}
 }

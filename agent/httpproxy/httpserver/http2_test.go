@@ -3,10 +3,13 @@ package httpserver
 import (
 	"bytes"
 	"fmt"
+	"io"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
@@ -119,12 +122,40 @@ var http2Cases = []struct {
 			f.WriteData(1, false, make([]byte, frameSize))
 		}
 	}},
-	{"resets give the window back", "away NO_ERROR", func(f *http2.Framer) {
+	{"resets give the window back", strings.Repeat("reset STREAM_CLOSED, ", 100) + "away NO_ERROR", func(f *http2.Framer) {
 		for id := uint32(1); id < 200; id += 2 {
 			open(f, id, "/wait", false)
 			f.WriteData(id, false, make([]byte, frameSize))
 			f.WriteRSTStream(id, http2.ErrCodeCancel)
 			f.WriteData(id, false, make([]byte, frameSize))
+		}
+	}},
+	{"frames cross the server's reset", malformed, func(f *http2.Framer) {
+		open(f, 1, "/", false, "host", "b")
+		f.WriteData(1, false, []byte("x"))
+		f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, EndHeaders: true, EndStream: true, BlockFragment: block("a", "b")})
+	}},
+	{"headers after the end", "reset STREAM_CLOSED", func(f *http2.Framer) {
+		open(f, 1, "/wait", true)
+		open(f, 1, "/", true)
+	}},
+	{"stream used twice", "away STREAM_CLOSED", func(f *http2.Framer) {
+		open(f, 1, "/wait", false)
+		f.WriteRSTStream(1, http2.ErrCodeCancel)
+		open(f, 1, "/", true)
+	}},
+	{"falling stream ID", "away PROTOCOL_ERROR", func(f *http2.Framer) {
+		open(f, 5, "/wait", true)
+		open(f, 3, "/", true)
+	}},
+	{"priority depends on itself", "away PROTOCOL_ERROR", func(f *http2.Framer) { f.WritePriority(1, http2.PriorityParam{StreamDep: 1}) }},
+	{"request depends on itself", malformed, func(f *http2.Framer) {
+		f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, EndHeaders: true, EndStream: true, Priority: http2.PriorityParam{StreamDep: 1},
+			BlockFragment: block(":method", "GET", ":scheme", "http", ":authority", "a", ":path", "/")})
+	}},
+	{"many heads that expand", "reset REFUSED_STREAM", func(f *http2.Framer) {
+		for i := range uint32(maxStreams) {
+			open(f, 2*i+1, "/slow", true, slices.Repeat([]string{"a", strings.Repeat("b", 3000)}, 20)...)
 		}
 	}},
 	{"too many streams", "reset REFUSED_STREAM, 200", func(f *http2.Framer) {
@@ -142,11 +173,13 @@ var http2Cases = []struct {
 
 func TestHTTP2Framing(t *testing.T) {
 	for _, c := range http2Cases {
-		connect(t, func(t *testing.T, p *peer) {
-			go p.conn.Write(record(c.send))
-			if got := p.events(); !strings.HasPrefix(got, c.want) {
-				t.Errorf("%s: got %.200q, want %q", c.name, got, c.want)
-			}
+		t.Run(c.name, func(t *testing.T) {
+			connect(t, func(t *testing.T, p *peer) {
+				go p.conn.Write(record(c.send))
+				if got := p.events(); !strings.HasPrefix(got, c.want) {
+					t.Errorf("got %.200q, want %.200q", got, c.want)
+				}
+			})
 		})
 	}
 }
@@ -194,6 +227,24 @@ func TestHTTP2DrainAnswersStreamsOnTheirWay(t *testing.T) {
 		}()
 		if got, want := p.events(), "away NO_ERROR, away NO_ERROR, reset REFUSED_STREAM, 200, end, 0 bytes"; got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+// halfOpen is a connection whose client never notices the server's end, as a sleeping phone does.
+type halfOpen struct{ net.Conn }
+
+func (halfOpen) CloseWrite() error { return nil }
+
+func TestHTTP2SleepingClientDoesNotHoldUpTheClose(t *testing.T) {
+	connect(t, func(t *testing.T, p *peer) {
+		client, server := net.Pipe()
+		go io.Copy(io.Discard, client)
+		go client.Write(record(withHeaders()))
+		time.AfterFunc(time.Minute, p.server.CloseIdle)
+		start := time.Now()
+		if p.server.Serve(halfOpen{server}, answer); time.Since(start) > time.Minute+time.Second {
+			t.Errorf("closed after %s", time.Since(start))
 		}
 	})
 }

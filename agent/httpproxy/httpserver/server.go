@@ -27,7 +27,9 @@ const (
 	idleTimeout = 75 * time.Second // between requests
 	// lingerTimeout is how long input is discarded before a close. Unread input would reset the connection, and the
 	// client could lose the answer.
-	lingerTimeout  = 5 * time.Second
+	lingerTimeout = 5 * time.Second
+	// requestGrace is how long a closing server expects a request after a handshake or an answer of HTTP/1.1.
+	requestGrace   = time.Second
 	maxIdleWorkers = 256
 )
 
@@ -83,8 +85,11 @@ func New(log *slog.Logger) *Server {
 // Drain asks clients to leave, and still answers all their requests.
 func (s *Server) Drain() { s.drain() }
 
-// CloseIdle closes every connection as soon as it has no request.
+// CloseIdle closes every connection as soon as it has no request, and expects no request.
 func (s *Server) CloseIdle() { s.close() }
+
+// Closing returns a context that ends with CloseIdle.
+func (s *Server) Closing() context.Context { return s.closing }
 
 // Serve serves a connection and closes it. A TLS connection must have finished its handshake.
 func (s *Server) Serve(conn net.Conn, handler Handler) {
