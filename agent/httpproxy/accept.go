@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -19,9 +20,25 @@ import (
 
 const acmeProtocol = "acme-tls/1"
 
-// Serve serves the connections of l, and returns nil when l is closed. These connections outlive l.
-func (p *Proxy) Serve(l net.Listener) error {
-	return p.clients.accept(l, func(conn net.Conn) { p.ServeConn(conn, addrPort(conn.LocalAddr())) })
+// acceptPause follows a failed accept, as when no file descriptor is left.
+const acceptPause = 50 * time.Millisecond
+
+// Accept passes the connections of l to serve, which must return at once. It returns when l is closed.
+func Accept(l net.Listener, serve func(net.Conn), log *slog.Logger) {
+	for failing := false; ; {
+		conn, err := l.Accept()
+		switch {
+		case err == nil:
+			serve(conn)
+		case errors.Is(err, net.ErrClosed):
+			return
+		case !failing:
+			log.Warn("a site's connection cannot be accepted; it is tried again", "error", err)
+		default:
+			time.Sleep(acceptPause)
+		}
+		failing = err != nil
+	}
 }
 
 // ServeConn takes a connection over and returns at once. local selects the table's listeners.
@@ -59,10 +76,14 @@ var errNoListener = errors.New("no listener serves this port and name")
 // dispatch reads the PROXY header and the TLS handshake, and passes the connection to the code for its protocol.
 func (p *Proxy) dispatch(c *clientConn) (err error) {
 	c.SetDeadline(time.Now().Add(httpserver.HeaderTimeout))
-	if inRanges(p.settings.Load().ProxyProtocolFrom, c.peer) {
+	settings := p.settings.Load()
+	if inRanges(settings.ProxyProtocolFrom, c.peer) {
 		if c.peer, c.unread, err = readProxyHeader(c.Conn, c.peer); err != nil {
 			return err
 		}
+	}
+	if !inRanges(settings.TrustedProxies, c.peer) && !p.clients.assign(c) {
+		return errors.New("the client has too many connections")
 	}
 	c.peerText = c.peer.String()
 	port := p.table.Load().port(c.local)

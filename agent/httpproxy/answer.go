@@ -200,6 +200,7 @@ func (r *request) switchProtocols(answer *http.Response) {
 		return
 	}
 	backend := answer.Body.(*http1Body).conn
+	backend.expectAcks(false)
 	if backend.unwatch != nil {
 		backend.unwatch() // the request's timeout does not hold for the tunnel
 	}
@@ -207,6 +208,6 @@ func (r *request) switchProtocols(answer *http.Response) {
 	client, fromClient, err := r.w.(httpserver.Upgrader).Upgrade(protocol, r.takeHeaders(answer))
 	if err == nil {
 		fromBackend := io.MultiReader(io.LimitReader(backend.reader, int64(backend.reader.Buffered())), backend.conn)
-		r.sent = tunnel(r.proxy.background, tunnelEnd{client, fromClient}, tunnelEnd{backend.conn, fromBackend}, r.out.timeouts.Read)
+		r.sent = tunnel(r.proxy.clients.server.Closing(), tunnelEnd{client, fromClient}, tunnelEnd{backend.conn, fromBackend}, r.out.timeouts.Read)
 	}
 }

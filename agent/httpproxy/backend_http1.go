@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +13,6 @@ import (
 	"os"
 	"strconv"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -35,12 +33,12 @@ var errHeadTooLarge = errors.New("the backend's headers are too large")
 
 // backendConn is a connection of HTTP/1.1. The request's goroutine writes and reads it; only a streamed body needs another.
 type backendConn struct {
-	conn      net.Conn
-	socket    net.Conn // conn without TLS
-	reader    *bufio.Reader
-	pool      *pool
-	tlsID     string
-	idleSince time.Time
+	conn       net.Conn
+	reader     *bufio.Reader
+	endpoint   *endpoint
+	tlsID      string
+	idleSince  time.Time
+	ackTimeout time.Duration // as it is set in the socket
 
 	// These fields belong to the current request.
 	ctx         context.Context
@@ -71,7 +69,7 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 		if err == nil {
 			return answer, nil
 		}
-		stale := c.received == 0 && !isTimeout(err) && (o.idempotent() || c.undelivered())
+		stale := c.received == 0 && !isTimeout(err) && !isDeadHost(err) && (o.idempotent() || c.undelivered())
 		c.release(false)
 		if !stale || ctx.Err() != nil || o.body.broken() || !o.body.replayable() {
 			return nil, err
@@ -82,10 +80,7 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 	if err != nil {
 		return nil, err
 	}
-	c := &backendConn{conn: conn, socket: conn, pool: &e.pool, tlsID: b.tlsID}
-	if secure, ok := conn.(*tls.Conn); ok {
-		c.socket = secure.NetConn()
-	}
+	c := &backendConn{conn: conn, endpoint: e, tlsID: b.tlsID}
 	c.reader = bufio.NewReader(c)
 	answer, err := c.roundTrip(ctx, o)
 	if err != nil {
@@ -105,6 +100,7 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 	if o.body != nil && !streamed {
 		message = append(message, o.body.kept...)
 	}
+	c.expectAcks(!streamed && len(message) <= smallMessage)
 	sendTimeout := cmp.Or(o.timeouts.Send, httpserver.StallTimeout)
 	c.uploadEnd.Store(&noUpload)
 	c.written, err = c.write(message, sendTimeout)
@@ -126,6 +122,17 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 	// After a refused upgrade the backend may be in any state.
 	answer.Body = &http1Body{conn: c, body: answer.Body, keep: !answer.Close && o.upgrade == "", ended: answer.Body == http.NoBody}
 	return answer, nil
+}
+
+func (c *backendConn) expectAcks(expected bool) {
+	var timeout time.Duration
+	if expected {
+		timeout = c.endpoint.config.ackTimeout
+	}
+	if timeout != c.ackTimeout {
+		c.ackTimeout = timeout
+		setAckTimeout(c.conn, timeout)
+	}
 }
 
 func (c *backendConn) readHead(o *outbound) (*http.Response, error) {
@@ -224,19 +231,10 @@ func (c *backendConn) Read(p []byte) (int, error) {
 	}
 }
 
-// control calls f with the socket's descriptor, if there is one.
-func (c *backendConn) control(f func(fd int)) {
-	if socket, ok := c.socket.(syscall.Conn); ok {
-		if raw, err := socket.SyscallConn(); err == nil {
-			raw.Control(func(fd uintptr) { f(int(fd)) })
-		}
-	}
-}
-
 // quiet reports whether the backend has neither closed an idle connection nor written to it.
 func (c *backendConn) quiet() bool {
 	quiet := true
-	c.control(func(fd int) {
+	control(c.conn, func(fd int) {
 		_, _, err := unix.Recvfrom(fd, make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
 		quiet = err == unix.EAGAIN
 	})
@@ -248,7 +246,7 @@ func (c *backendConn) quiet() bool {
 func (c *backendConn) undelivered() bool {
 	undelivered := c.written == 0
 	if c.readErr == io.EOF && c.uploadEnd.Load() == &noUpload {
-		c.control(func(fd int) {
+		control(c.conn, func(fd int) {
 			unacknowledged, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ)
 			undelivered = err == nil && unacknowledged >= c.written
 		})
@@ -263,13 +261,13 @@ func (c *backendConn) release(reusable bool) {
 	}
 	c.ctx, c.unwatch = nil, nil
 	if end := c.uploadEnd.Load(); reusable && end != nil && end.err == nil && c.reader.Buffered() == 0 {
-		c.pool.put(c)
+		c.endpoint.pool.put(c)
 	} else {
 		c.close()
 	}
 }
 
-func (c *backendConn) close() { c.socket.Close() }
+func (c *backendConn) close() { withoutTLS(c.conn).Close() }
 
 // http1Body is the body of an answer. Its end releases the connection, so the next request finds it in the pool.
 type http1Body struct {

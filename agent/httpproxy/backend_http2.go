@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,7 +28,13 @@ type transportKey struct {
 }
 
 func (e *endpoint) newTransport(config *tls.Config, timeout time.Duration) *http.Transport {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return e.connect(ctx, timeout, config, "h2") }
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, err := e.connect(ctx, timeout, config, "h2")
+		if err == nil {
+			setAckTimeout(conn, e.config.ackTimeout) // a backend pauses by flow control, and keeps reading
+		}
+		return conn, err
+	}
 	var protocols http.Protocols
 	protocols.SetHTTP2(config != nil)
 	protocols.SetUnencryptedHTTP2(config == nil)
@@ -45,6 +52,9 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 	target, err := url.ParseRequestURI(o.target)
 	if err != nil {
 		return nil, err
+	}
+	if !strings.HasPrefix(target.RawPath, "//") { // which would be taken for a host
+		target.Opaque = target.RawPath // or a character such as "|" makes Go escape the decoded path anew
 	}
 	if target.Scheme, target.Host = "http", e.address; b.tls != nil {
 		target.Scheme = "https"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -72,8 +71,31 @@ func TestDrain(t *testing.T) {
 		})
 		s.get("/").want(200)
 		drain.Wait()
-		equal(t, "Serve after the drain", s.proxy.Serve(must(net.Listen("tcp", "127.0.0.1:0"))), nil)
+		s.get("http://a.test").want(failed)
 	})
+}
+
+// New connections wait for the next agent during a drain, and these streams would never end.
+func TestDrainEndsEndlessStreams(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, Config{})
+	s.route(&routing.Rule{Backends: to("web")})
+	s.pods("web", func(w http.ResponseWriter, r *http.Request) {
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		defer conn.Close()
+		if r.Header["Upgrade"] != nil {
+			io.WriteString(conn, "HTTP/1.1 101 Go\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+		} else {
+			io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n")
+		}
+		io.Copy(io.Discard, conn)
+	})
+	defer must(s.open("GET /", nil, "Connection: Upgrade", "Upgrade: websocket")).Body.Close()
+	defer must(s.open("GET /", nil, "Accept: text/event-stream")).Body.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), patience/2)
+	defer cancel()
+	s.proxy.Drain(ctx)
+	equal(t, "the drain's timeout", ctx.Err(), nil)
 }
 
 // The caller forgets a Service's endpoints as soon as no route names the Service.

@@ -2,10 +2,10 @@ package httpproxy
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"sync"
@@ -29,6 +29,7 @@ type clientConn struct {
 	clients    *clients
 	local      netip.AddrPort // selects the listeners
 	peer       netip.Addr     // from the PROXY header, if there is one
+	usage      *usage         // nil for a trusted proxy, which speaks for many clients
 	peerText   string
 	unread     []byte // is read before the socket
 	secure     bool
@@ -53,16 +54,28 @@ func (c *clientConn) Close() error {
 	return c.Conn.Close()
 }
 
-// clients holds the listeners and connections.
+// usage counts what one client holds. A client is an address of IPv4, or a /64 of IPv6.
+type usage struct {
+	client   netip.Prefix
+	conns    int // guarded by clients.mu
+	requests atomic.Int64
+}
+
+// exceedsShare reports whether a client holds more than a quarter of what is free. So a lone client, which may be a NAT,
+// gets a fifth of a limit. A new client always gets a free place.
+func exceedsShare[N int | int64](held, free N) bool { return held > free/4 }
+
+// clients holds the connections, and limits them and their requests.
 type clients struct {
 	server      *httpserver.Server
 	maxRequests int64 // in flight; each needs a backend connection
-	draining    atomic.Bool
+	inFlight    atomic.Int64
+	overShare   atomic.Uint64 // connections that assign has refused
 	drained     chan struct{} // gets a value when the last connection ends
 
 	mu                sync.Mutex
 	limit             int
-	listeners         map[*net.Listener]bool
+	usage             map[netip.Prefix]*usage
 	conns             map[*clientConn]bool
 	accepted, handled uint64
 }
@@ -70,7 +83,7 @@ type clients struct {
 func newClients(log *slog.Logger) *clients {
 	c := &clients{
 		server: httpserver.New(log), drained: make(chan struct{}, 1),
-		limit: maxConnections, listeners: map[*net.Listener]bool{}, conns: map[*clientConn]bool{},
+		limit: maxConnections, usage: map[netip.Prefix]*usage{}, conns: map[*clientConn]bool{},
 	}
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
@@ -78,35 +91,6 @@ func newClients(log *slog.Logger) *clients {
 	}
 	c.maxRequests = 2 * int64(c.limit)
 	return c
-}
-
-// accept passes the connections of l to serve until l is closed.
-func (c *clients) accept(l net.Listener, serve func(net.Conn)) error {
-	c.mu.Lock()
-	c.listeners[&l] = true
-	c.mu.Unlock()
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.listeners, &l)
-	}()
-	if c.draining.Load() {
-		l.Close()
-	}
-	for {
-		conn, err := l.Accept()
-		var errno syscall.Errno
-		switch {
-		case err == nil:
-			serve(conn)
-		case errors.Is(err, net.ErrClosed):
-			return nil
-		case errors.As(err, &errno) && errno != syscall.EINVAL: // no descriptors or no memory, for now
-			time.Sleep(50 * time.Millisecond)
-		default:
-			return err
-		}
-	}
 }
 
 // add reports whether there is room for the connection.
@@ -121,9 +105,53 @@ func (c *clients) add(conn *clientConn) bool {
 	return true
 }
 
+// assign counts a connection for its peer, and reports whether the peer may have it.
+func (c *clients) assign(conn *clientConn) bool {
+	client := netip.PrefixFrom(conn.peer, min(conn.peer.BitLen(), 64)).Masked()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u := c.usage[client]
+	if u == nil {
+		u = &usage{client: client}
+		c.usage[client] = u
+	} else if exceedsShare(u.conns, c.limit-len(c.conns)) {
+		c.overShare.Add(1)
+		return false
+	}
+	u.conns++
+	conn.usage = u
+	return true
+}
+
+// beginRequest counts a request until endRequest. It returns the status that refuses the request, or zero.
+func (c *clients) beginRequest(conn *clientConn) (status int, reason string) {
+	free, held := c.maxRequests-c.inFlight.Add(1), int64(0)
+	if conn.usage != nil {
+		held = conn.usage.requests.Add(1) - 1
+	}
+	switch {
+	case free < 0:
+		return http.StatusServiceUnavailable, "The node has too many requests. Try again."
+	case exceedsShare(held, free):
+		return http.StatusTooManyRequests, "This address has too many open requests. Try again."
+	}
+	return 0, ""
+}
+
+func (c *clients) endRequest(conn *clientConn) {
+	if c.inFlight.Add(-1); conn.usage != nil {
+		conn.usage.requests.Add(-1)
+	}
+}
+
 func (c *clients) remove(conn *clientConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if u := conn.usage; u != nil && c.conns[conn] {
+		if u.conns--; u.conns == 0 {
+			delete(c.usage, u.client)
+		}
+	}
 	if delete(c.conns, conn); len(c.conns) == 0 {
 		select {
 		case c.drained <- struct{}{}:
@@ -149,15 +177,6 @@ func (c *clients) wait(ctx context.Context) {
 }
 
 func (c *clients) drain(ctx context.Context) {
-	if c.draining.Swap(true) {
-		return
-	}
-	c.mu.Lock()
-	listeners := slices.Collect(maps.Keys(c.listeners))
-	c.mu.Unlock()
-	for _, l := range listeners {
-		(*l).Close()
-	}
 	c.server.Drain()
 	grace, cancel := context.WithTimeout(ctx, drainGrace)
 	defer cancel()

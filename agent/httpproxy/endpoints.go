@@ -189,6 +189,8 @@ func (s *endpoints) byID(b *routing.Backend, id string) *endpoint {
 	return nil
 }
 
+func (e *endpoint) avoid() { e.retryAt.Store(time.Now().Add(avoidFor).UnixNano()) }
+
 // worthTrying lets one request in each period through to an endpoint that could not be reached.
 func (e *endpoint) worthTrying() bool {
 	at := e.retryAt.Load()
@@ -217,11 +219,12 @@ func (e *endpoint) connect(parent context.Context, timeout time.Duration, config
 	conn, err := dial(ctx, "tcp", e.address)
 	if err != nil {
 		if parent.Err() == nil {
-			e.retryAt.Store(time.Now().Add(avoidFor).UnixNano())
+			e.avoid()
 		}
 		return nil, connectError{err}
 	}
 	e.retryAt.Store(0)
+	probeHost(conn)
 	if config == nil {
 		return conn, nil
 	}

@@ -90,7 +90,7 @@ func TestEitherSideSeesTheOtherLeave(t *testing.T) {
 		body, messages := io.Pipe()
 		defer messages.Close()
 		must(s.open("POST /", body)).Body.Close()
-		eventually(t, "both requests end", func() bool { return left.Load() == 2 && s.proxy.inFlight.Load() == 0 })
+		eventually(t, "both requests end", func() bool { return left.Load() == 2 && s.proxy.clients.inFlight.Load() == 0 })
 		if got := s.get("/crash"); got.status != 502 {
 			got.want(failed)
 		}
@@ -302,5 +302,14 @@ func TestSlowBodyIsRefused(t *testing.T) {
 			}
 		})
 		s.read("a byte a second", must(http.ReadResponse(bufio.NewReader(client), nil)), nil).want(408)
+	})
+}
+
+func TestBackendGetsTheClientsSpelling(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, s *site, _ []routing.Backend) {
+		s.pods("web", echo(""))
+		for _, target := range []string{"/a%2Fb|c?d", "//a%2Fb", "/?"} {
+			s.raw("GET "+target+" HTTP/1.1\r\nHost: a.test\r\n\r\n").want(200, "Target: "+target)
+		}
 	})
 }

@@ -77,13 +77,13 @@ func describesOrigin(name string) bool {
 	return false
 }
 
-// fromProxiesOnly reports whether frameworks take a header for a proxy's word on the scheme or the path.
+// fromProxiesOnly reports whether frameworks take a header for a proxy's word on the scheme, the path or the client's certificate.
 func fromProxiesOnly(name string) bool {
 	switch name {
 	case "X-Forwarded-Scheme", "X-Forwarded-Ssl", "X-Scheme", "X-Forwarded-Prefix", "X-Forwarded-Server", "X-Rewrite-Url":
 		return true
 	}
-	return false
+	return strings.HasPrefix(name, "Ssl-Client-")
 }
 
 // copyRequestHeaders fills the headers of r.out.

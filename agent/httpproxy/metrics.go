@@ -126,6 +126,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	s.gauge(s.desc("config_last_reload_successful", "Always 1, because an invalid route fails alone."), 1)
 	s.gauge(s.desc("config_last_reload_successful_timestamp_seconds", "When the routing table changed."), float64(max(t.loaded.Unix(), 0)))
 	s.counter(prometheus.NewDesc("holt_access_log_dropped_lines_total", "Lines that could not be written.", nil, nil), p.accessLog.dropped.Load())
+	s.counter(prometheus.NewDesc("holt_sites_client_connections_refused_total", "Connections beyond one client's share.", nil, nil), p.clients.overShare.Load())
 }
 
 type scrape struct {

@@ -24,7 +24,7 @@ func TestMetrics(t *testing.T) {
 		s.send(fmt.Sprint("POST /chosen", i), strings.NewReader("body")).want(200)
 		s.send(fmt.Sprintf("chosen%d http://chosen%d", i, i), nil).want(404)
 	}
-	eventually(t, "the requests end", func() bool { return s.proxy.inFlight.Load() == 0 })
+	eventually(t, "the requests end", func() bool { return s.proxy.clients.inFlight.Load() == 0 })
 	all := prometheus.NewRegistry()
 	all.MustRegister(s.proxy.Collector())
 	page := func() string {

@@ -38,6 +38,8 @@ type Config struct {
 	ALPNChallenge func(serverName string) *tls.Certificate
 
 	Settings Settings // until the first SetSettings
+
+	ackTimeout time.Duration // tests shorten it
 }
 
 // Settings may change while the proxy runs.
@@ -67,7 +69,6 @@ type Proxy struct {
 	stop       context.CancelFunc
 	mirrors    chan struct{} // a semaphore for mirrored requests
 	hashing    chan struct{} // a semaphore for password hashes
-	inFlight   atomic.Int64  // requests
 	lastWarned atomic.Int64  // in Unix seconds
 }
 
@@ -79,6 +80,7 @@ type settings struct {
 // New returns a proxy with an empty table. Drain releases it.
 func New(config Config) (*Proxy, error) {
 	config.Log = cmp.Or(config.Log, slog.Default())
+	config.ackTimeout = cmp.Or(config.ackTimeout, ackTimeout)
 	if config.Permits == nil {
 		config.Permits = func(netip.AddrPort) bool { return true }
 	}
@@ -156,8 +158,8 @@ func (p *Proxy) SetUsers(key string, htpasswd []byte) error {
 // Collector returns the metrics, under the names of ingress-nginx.
 func (p *Proxy) Collector() prometheus.Collector { return collector{p} }
 
-// Drain closes the listeners, asks clients to leave, and waits for their requests until ctx ends. Then it cuts the
-// remaining connections. The proxy serves nothing afterwards.
+// Drain asks clients to leave, and waits for their requests until ctx ends. Then it cuts the remaining connections.
+// The caller stops accepting first. The proxy serves nothing afterwards.
 func (p *Proxy) Drain(ctx context.Context) {
 	p.clients.drain(ctx)
 	p.stop()

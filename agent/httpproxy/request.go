@@ -57,6 +57,13 @@ type request struct {
 var requests = sync.Pool{New: func() any { return new(request) }}
 
 func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Writer, in *http.Request) {
+	if in.Method == http.MethodGet && first(in.Header, "Accept") == "text/event-stream" {
+		// A drain would wait in vain, and the client connects again by itself.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(p.clients.server.Closing(), cancel)()
+	}
 	r := requests.Get().(*request)
 	r.proxy, r.settings, r.conn, r.ctx, r.w, r.in, r.start = p, p.settings.Load(), c, ctx, w, in, time.Now()
 	if in.ContentLength != 0 {
@@ -64,12 +71,13 @@ func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Write
 	}
 	t := p.table.Load()
 	stats := t.unmatched
-	inFlight := p.inFlight.Add(1)
-	defer p.inFlight.Add(-1)
+	refusal, reason := p.clients.beginRequest(c)
+	defer p.clients.endRequest(c)
 	if !r.parse() {
 		r.refuse(http.StatusBadRequest, "The method, host or path is not valid.")
-	} else if inFlight > p.clients.maxRequests {
-		r.refuse(http.StatusServiceUnavailable, "The node has too many requests. Try again.")
+	} else if refusal != 0 {
+		r.ownHeader().Set("Retry-After", "1")
+		r.refuse(refusal, reason)
 	} else if r.findRoute(t) {
 		stats = r.route.stats
 		r.serveRule(r.route.rule)

@@ -57,7 +57,7 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 			if next == nil {
 				next = s.pick(b, nil)
 			}
-		} else if o.idempotent() && !isTimeout(err) {
+		} else if o.idempotent() && (!isTimeout(err) || isDeadHost(err)) {
 			allowed = defaultRetries
 		}
 		if retries++; retries > allowed || next == nil {
@@ -96,6 +96,9 @@ func (e *endpoint) roundTrip(ctx context.Context, b *backend, o *outbound) (answ
 		answer, err = e.roundTripHTTP1(ctx, b, o)
 	}
 	if err != nil {
+		if isDeadHost(err) && !o.body.broken() {
+			e.avoid()
+		}
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	if e.retryAt.Load() != 0 {

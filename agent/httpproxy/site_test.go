@@ -71,7 +71,8 @@ func newSite(t *testing.T, config Config) *site {
 	for _, port := range []string{"80", "443"} {
 		l := must(net.Listen("tcp", "127.0.0.1:0"))
 		s.addrs[port] = l.Addr().String()
-		go s.proxy.clients.accept(l, func(c net.Conn) { s.proxy.ServeConn(c, netip.MustParseAddrPort("127.0.0.1:"+port)) })
+		t.Cleanup(func() { l.Close() })
+		go Accept(l, func(c net.Conn) { s.proxy.ServeConn(c, netip.MustParseAddrPort("127.0.0.1:"+port)) }, config.Log)
 	}
 	s.useClient(false, &tls.Config{InsecureSkipVerify: true})
 	t.Cleanup(func() { s.proxy.Drain(t.Context()) })

@@ -10,20 +10,17 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/httpproxy"
 	"github.com/holt-project/holt/internal/fdstore"
 	"github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/internal/routing"
 	"github.com/holt-project/holt/internal/routing/feed"
 	"github.com/holt-project/holt/internal/servicefeed"
 )
-
-// acceptPause follows a failed accept, as when no file descriptor is left.
-const acceptPause = 50 * time.Millisecond
 
 // ports keeps a socket for each port that the table has on the node's addresses.
 type ports struct {
@@ -113,7 +110,7 @@ func (p *ports) ensure(port uint16) error {
 	l, err := p.listen(port)
 	if err == nil {
 		p.open[port] = l
-		p.accepting.Go(func() { p.accept(l) })
+		p.accepting.Go(func() { httpproxy.Accept(l, p.serve, p.cfg.Log) })
 	}
 	return err
 }
@@ -157,23 +154,6 @@ func podWithHostPort(pods []*corev1.Pod, port uint16) (first string) {
 		}
 	}
 	return first
-}
-
-func (p *ports) accept(l net.Listener) {
-	for failing := false; ; {
-		conn, err := l.Accept()
-		switch {
-		case err == nil:
-			p.serve(conn)
-		case errors.Is(err, net.ErrClosed):
-			return
-		case !failing:
-			p.note(err)
-		default:
-			time.Sleep(acceptPause)
-		}
-		failing = err != nil
-	}
 }
 
 // handOver stops accepting. A stored socket stays open, so new connections wait in its backlog for the next agent.

@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -88,5 +89,6 @@ func serveSites(ctx context.Context, dir, listen, backend string) error {
 		return err
 	}
 	context.AfterFunc(ctx, func() { l.Close() })
-	return proxy.Serve(l)
+	httpproxy.Accept(l, func(c net.Conn) { proxy.ServeConn(c, local) }, slog.Default())
+	return nil
 }

@@ -1,0 +1,55 @@
+package httpproxy
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// ackTimeout is how long a backend's machine may acknowledge nothing. Without it, a request on a pooled connection
+	// to a node without power would wait for 15 minutes.
+	ackTimeout = 10 * time.Second
+	// smallMessage fits into the receive buffer of a backend that does not read yet.
+	smallMessage = 16 << 10
+)
+
+// isDeadHost reports whether the kernel has given a connection up. An earlier ICMP error replaces ETIMEDOUT.
+func isDeadHost(err error) bool {
+	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+}
+
+// probeHost makes the kernel notice a machine that dies while it owes an answer.
+func probeHost(conn net.Conn) {
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: ackTimeout / 2, Interval: ackTimeout / 10, Count: 5})
+	}
+}
+
+// setAckTimeout bounds the wait for acknowledgements. Zero lifts the bound. Linux applies it to a full receive buffer
+// too, so it must be lifted while a live backend may pause its reading.
+func setAckTimeout(conn net.Conn, timeout time.Duration) {
+	control(conn, func(fd int) {
+		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))
+	})
+}
+
+// control calls f with the descriptor of a connection, if there is one.
+func control(conn net.Conn, f func(fd int)) {
+	if socket, ok := withoutTLS(conn).(syscall.Conn); ok {
+		if raw, err := socket.SyscallConn(); err == nil {
+			raw.Control(func(fd uintptr) { f(int(fd)) })
+		}
+	}
+}
+
+func withoutTLS(conn net.Conn) net.Conn {
+	if secure, ok := conn.(*tls.Conn); ok {
+		return secure.NetConn()
+	}
+	return conn
+}
