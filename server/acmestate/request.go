@@ -1,6 +1,7 @@
 package acmestate
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
@@ -32,4 +33,21 @@ type Source struct {
 	List      func(v fsm.View) ([]Request, []Claim)
 	// Arbitrated says that List has settled the conflicts among its own sites. Its claims count only against other sources.
 	Arbitrated bool
+}
+
+// OptOut returns the name of a site's annotation that keeps ACME off the site's Secrets, or "".
+func OptOut(annotations map[string]string) string {
+	const defaultIssuer, own = "kubernetes.io/tls-acme", "holt.dev/acme"
+	for _, name := range []string{"cert-manager.io/issuer", "cert-manager.io/cluster-issuer"} {
+		if annotations[name] != "" {
+			return name
+		}
+	}
+	if on, _ := strconv.ParseBool(annotations[defaultIssuer]); on { // as cert-manager reads it
+		return defaultIssuer
+	}
+	if annotations[own] == "false" {
+		return own
+	}
+	return ""
 }

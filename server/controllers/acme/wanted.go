@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// optOutAnnotation, with the value "false", keeps ACME off a site's Secrets.
-	optOutAnnotation = "holt.dev/acme"
 	// A new value of retryAnnotation ends the back-off of a site's certificates.
 	retryAnnotation = "holt.dev/acme-retry"
 
@@ -59,7 +57,7 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 		}
 		for _, r := range requests[i] {
 			key := acmestate.RecordKey(r.Owner.Namespace, r.Secret)
-			if hasOtherIssuer(r.Owner.Value.GetAnnotations()) || terminating(v, r.Owner.Namespace) {
+			if acmestate.OptOut(r.Owner.Value.GetAnnotations()) != "" || terminating(v, r.Owner.Namespace) {
 				skipped = append(skipped, key)
 			}
 			if all[key] == nil {
@@ -116,11 +114,6 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, taken func(host 
 func terminating(v fsm.View, namespace string) bool {
 	o, ok := v.Get(fsm.Key{Resource: "namespaces", Name: namespace})
 	return ok && o.Value.GetDeletionTimestamp() != nil
-}
-
-func hasOtherIssuer(annotations map[string]string) bool {
-	return annotations["cert-manager.io/issuer"] != "" || annotations["cert-manager.io/cluster-issuer"] != "" ||
-		annotations["kubernetes.io/tls-acme"] != "" || annotations[optOutAnnotation] == "false"
 }
 
 // certManagerSecrets returns the record keys of the Secrets that cert-manager's Certificates name.

@@ -18,7 +18,7 @@ import (
 // checkCertificates finds the reasons for which a CA or a client refuses.
 func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
 	const topic = "certificate"
-	conditions := acmestate.IngressConditions(in)
+	conditions, optOut := acmestate.IngressConditions(in), acmestate.OptOut(in.Annotations)
 	for _, entry := range in.Spec.TLS {
 		secret := sitefeed.Secret(v, in.Namespace, entry.SecretName)
 		if fallback := sitefeed.Settings(v).DefaultCertificate; entry.SecretName == "" {
@@ -36,6 +36,9 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 			}
 		case entry.SecretName == "":
 			e.Add(topic, "an entry of spec.tls gets a self-signed certificate: give it a secretName")
+		case optOut != "":
+			e.Add(topic, "the Secret %s does not exist, and the annotation %s leaves it to another issuer: "+
+				"check that issuer, or remove the annotation to use Holt's ACME", entry.SecretName, optOut)
 		case !pending:
 			e.Add(topic, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/certificates.md)", entry.SecretName)
 		}
