@@ -42,7 +42,7 @@ func (c *certificates) choose(hello *tls.ClientHelloInfo, l *listener, name stri
 		}
 		return fitting != nil
 	}
-	l.findHost(name, false, func(h *host) bool { return try(h.certificates) })
+	l.findHost(name, false, func(h *host) bool { return try(h.spec.Certificates) })
 	try(l.certificates)
 	if first != nil {
 		return cmp.Or(fitting, first), nil

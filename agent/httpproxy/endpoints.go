@@ -78,11 +78,11 @@ func (s *endpoints) retire(key routing.EndpointsKey) {
 }
 
 // dropRetired keeps a new table from using retired endpoints.
-func (s *endpoints) dropRetired(used map[routing.EndpointsKey]bool) {
+func (s *endpoints) dropRetired(used func() map[routing.EndpointsKey]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key := range s.retired {
-		if used[key] {
+		if used()[key] {
 			s.setLocked(key, nil)
 		}
 	}

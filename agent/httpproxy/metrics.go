@@ -35,6 +35,8 @@ type seriesLabels struct {
 
 // routeStats counts the requests of a route for as long as successive tables have the route.
 type routeStats struct {
+	labels routeLabels
+
 	mu     sync.Mutex
 	series []series
 }
@@ -172,7 +174,10 @@ func (s scrape) routes(t *table) {
 	atBackend := s.desc("response_duration_seconds", "Time from asking the backend to the end of the answer.", names...)
 	received := s.desc("request_size", "Bytes of requests, with their headers.", names...)
 	sent := s.desc("response_size", "Bytes of the bodies of answers.", names...)
-	collect := func(route routeLabels, stats *routeStats) {
+	distinct := map[*routeStats]bool{t.unmatched: true}
+	t.eachRoute(func(r route) { distinct[r.stats] = true })
+	for stats := range distinct {
+		route := stats.labels
 		stats.mu.Lock()
 		all := slices.Clone(stats.series)
 		stats.mu.Unlock()
@@ -187,10 +192,6 @@ func (s scrape) routes(t *table) {
 			s.send(prometheus.NewConstHistogram(received, one.requests, float64(one.received), nil, labels...))
 			s.send(prometheus.NewConstHistogram(sent, one.requests, float64(one.sent), nil, labels...))
 		}
-	}
-	collect(routeLabels{source: routing.Source{Name: "-"}}, t.unmatched)
-	for route, stats := range t.stats {
-		collect(route, stats)
 	}
 }
 
@@ -214,7 +215,7 @@ func (s scrape) certificates(t *table, certs *certificates) {
 			collect(name, l.certificates)
 			for name, hosts := range l.hosts {
 				for _, h := range hosts {
-					collect(name, h.certificates)
+					collect(name, h.spec.Certificates)
 				}
 			}
 		}

@@ -97,7 +97,9 @@ func New(config Config) (*Proxy, error) {
 	p.background, p.stop = context.WithCancel(context.Background())
 	p.endpoints.config, p.endpoints.retired = &p.config, map[routing.EndpointsKey]*time.Timer{}
 	p.tlsConfig = &tls.Config{GetConfigForClient: p.configForClient}
-	p.table.Store(&table{unmatched: new(routeStats)})
+	empty := &table{unmatched: &routeStats{labels: routeLabels{source: routing.Source{Name: "-"}}}}
+	empty.services = empty.listServices
+	p.table.Store(empty)
 	p.clients = newClients(config.Log)
 	return p, nil
 }
@@ -124,7 +126,7 @@ func (p *Proxy) SetTable(t *routing.Table) {
 func (p *Proxy) SetEndpoints(key routing.EndpointsKey, addrs []netip.AddrPort) {
 	p.tableMu.Lock()
 	defer p.tableMu.Unlock()
-	if len(addrs) == 0 && !p.table.Load().services[key] {
+	if len(addrs) == 0 && !p.table.Load().services()[key] {
 		p.endpoints.retire(key)
 	} else {
 		p.endpoints.set(key, addrs)

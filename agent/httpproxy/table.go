@@ -1,10 +1,11 @@
 package httpproxy
 
 import (
-	"cmp"
 	"crypto/x509"
 	"net/netip"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/holt-project/holt/internal/routing"
@@ -13,9 +14,8 @@ import (
 // table is a routing.Table with indexes. It is immutable.
 type table struct {
 	ports     map[netip.AddrPort]*port
-	rules     map[*routing.Rule]*rule
-	stats     map[routeLabels]*routeStats
-	services  map[routing.EndpointsKey]bool
+	hosts     map[string][]*host                   // of all listeners, by their specs' names
+	services  func() map[routing.EndpointsKey]bool // of all rules
 	unmatched *routeStats
 	version   int
 	loaded    time.Time
@@ -35,9 +35,9 @@ type listener struct {
 }
 
 type host struct {
-	singleLabel, final bool
-	certificates       []string
-	routes             []route
+	spec   routing.Host
+	key    string // nameKey of its name
+	routes []route
 }
 
 // route is a rule of one host.
@@ -58,41 +58,86 @@ func widen(key string) string {
 	return ""
 }
 
-// compileTable takes compiled rules and counters over from the old table.
+// compileTable takes unchanged hosts over from the old table. Other hosts take over compiled rules and counters.
 func compileTable(spec *routing.Table, old *table, certs *certificates) *table {
 	t := &table{
-		services: make(map[routing.EndpointsKey]bool, len(old.services)),
-		ports:    map[netip.AddrPort]*port{}, rules: make(map[*routing.Rule]*rule, len(old.rules)),
-		stats: make(map[routeLabels]*routeStats, len(old.stats)), unmatched: old.unmatched, version: old.version + 1, loaded: time.Now(),
+		ports: map[netip.AddrPort]*port{}, hosts: make(map[string][]*host, len(old.hosts)),
+		unmatched: old.unmatched, version: old.version + 1, loaded: time.Now(),
 	}
+	t.services = sync.OnceValue(t.listServices)
+	c := hostCompiler{certs, map[*routing.Rule]*rule{}, map[routeLabels]*routeStats{}, map[string]bool{}}
 	for _, ls := range spec.Listeners {
 		l := t.addListener(&ls)
 		if l == nil {
 			continue
 		}
-		for _, hs := range ls.Hosts {
-			key := nameKey(hs.Name)
-			h := &host{singleLabel: hs.SingleLabel && strings.HasPrefix(key, "."), final: hs.Final, certificates: hs.Certificates}
-			for _, rs := range hs.Rules {
-				r := cmp.Or(t.rules[rs], old.rules[rs])
-				if r == nil {
-					r = compileRule(rs, certs)
-				}
-				labels := routeLabels{rs.Source, hs.Name, rs.Match.Path}
-				stats := cmp.Or(t.stats[labels], old.stats[labels])
-				if stats == nil {
-					stats = new(routeStats)
-				}
-				t.rules[rs], t.stats[labels] = r, stats
-				for _, service := range r.services {
-					t.services[service] = true
-				}
-				h.routes = append(h.routes, route{r, stats, key != "" && key[0] != '.'})
-			}
-			l.hosts[key] = append(l.hosts[key], h)
+		for i := range ls.Hosts {
+			name := ls.Hosts[i].Name
+			h := c.compile(&ls.Hosts[i], old.hosts[name])
+			t.hosts[name] = append(t.hosts[name], h)
+			l.hosts[h.key] = append(l.hosts[h.key], h)
 		}
 	}
 	return t
+}
+
+// hostCompiler lets the changed hosts of one table share rules and counters.
+type hostCompiler struct {
+	certificates *certificates
+	rules        map[*routing.Rule]*rule
+	stats        map[routeLabels]*routeStats
+	adopted      map[string]bool // the names whose old rules and counters are in the maps
+}
+
+// compile gets the old table's hosts of the same name.
+func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
+	for _, h := range old {
+		if h.spec.SingleLabel == spec.SingleLabel && h.spec.Final == spec.Final &&
+			slices.Equal(h.spec.Certificates, spec.Certificates) && slices.Equal(h.spec.Rules, spec.Rules) {
+			return h
+		}
+	}
+	if !c.adopted[spec.Name] {
+		c.adopted[spec.Name] = true
+		for _, h := range old {
+			for _, r := range h.routes {
+				c.rules[r.rule.spec], c.stats[r.stats.labels] = r.rule, r.stats
+			}
+		}
+	}
+	h := &host{spec: *spec, key: nameKey(spec.Name)}
+	for _, rs := range spec.Rules {
+		if c.rules[rs] == nil {
+			c.rules[rs] = compileRule(rs, c.certificates)
+		}
+		labels := routeLabels{rs.Source, spec.Name, rs.Match.Path}
+		if c.stats[labels] == nil {
+			c.stats[labels] = &routeStats{labels: labels}
+		}
+		h.routes = append(h.routes, route{c.rules[rs], c.stats[labels], h.key != "" && h.key[0] != '.'})
+	}
+	return h
+}
+
+// eachRoute may visit a route several times.
+func (t *table) eachRoute(visit func(route)) {
+	for _, hosts := range t.hosts {
+		for _, h := range hosts {
+			for _, r := range h.routes {
+				visit(r)
+			}
+		}
+	}
+}
+
+func (t *table) listServices() map[routing.EndpointsKey]bool {
+	services := map[routing.EndpointsKey]bool{}
+	t.eachRoute(func(r route) {
+		for _, key := range r.rule.services {
+			services[key] = true
+		}
+	})
+	return services
 }
 
 // addListener returns nil if an earlier listener conflicts with spec.
@@ -149,13 +194,13 @@ func (l *listener) findHost(name string, routes bool, found func(*host) bool) {
 	for key, labels := name, 0; ; key, labels = widen(key), labels+1 {
 		last := key == ""
 		for _, h := range l.hosts[key] {
-			if h.singleLabel && labels != 1 {
+			if h.spec.SingleLabel && labels != 1 && strings.HasPrefix(key, ".") {
 				continue
 			}
 			if found(h) {
 				return
 			}
-			last = last || routes && h.final
+			last = last || routes && h.spec.Final
 		}
 		if last {
 			return

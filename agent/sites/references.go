@@ -9,7 +9,11 @@ type references struct {
 }
 
 func referencesOf(t *routing.Table) references {
-	r := references{map[string]bool{}, map[string]bool{}, map[routing.EndpointsKey]bool{}}
+	hosts := 0
+	for _, l := range t.Listeners {
+		hosts = max(hosts, len(l.Hosts))
+	}
+	r := references{make(map[string]bool, hosts), map[string]bool{}, map[routing.EndpointsKey]bool{}}
 	for _, l := range t.Listeners {
 		r.addCertificates(l.Certificates...)
 		for _, h := range l.Hosts {
