@@ -61,6 +61,7 @@ func TestDocumentedIngresses(t *testing.T) {
 			"one.com/p?q -> 308; Location: https://one.com/p?q", "plain.com/ -> 200 c"},
 		{"i; tls one one.com; default a", "https://one.com/ -> 200 a; certificate one.com"},
 		{"i; tls one one.com; Prefix / a", "https://one.com/ -> 200 a; certificate one.com"},
+		{"i; tls wild *.foo.com; default a", "https://x.foo.com/ -> 200 a; certificate *.foo.com"},
 		{"i; tls missing h; Prefix h/ a; Prefix h/gone gone", "https://h/ -> 200 a", "https://h/gone -> 503"},
 	}, ingresstest.Certificate(t, "one", "one.com"), ingresstest.Certificate(t, "wild", "*.foo.com"))
 }

@@ -108,6 +108,7 @@ const (
 type Match struct {
 	PathType PathType
 	// Path is compared with the request's decoded path, after dot segments are resolved and slashes are merged.
+	// The proxy decodes Path too, unless it is a regular expression.
 	Path    string
 	Method  string
 	Headers []ValueMatch

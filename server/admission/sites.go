@@ -61,6 +61,9 @@ func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
 		return nil
 	}
 	all := sitefeed.Ingresses(a.View)
+	if !ingress.Contests(in, all) {
+		return nil
+	}
 	before := ingress.ClaimsOf(all)
 	others := slices.DeleteFunc(all, func(o *networkingv1.Ingress) bool { return o.Namespace == in.Namespace && o.Name == in.Name })
 	after := ingress.ClaimsOf(append(others, in))

@@ -1,11 +1,8 @@
 package feed
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/json"
-	"maps"
-	"slices"
 )
 
 // Objects is an agent's copy of the feed. The zero value is empty.
@@ -48,7 +45,10 @@ func (o *Objects) Apply(b Batch) {
 // Get returns one object, or nil if it is missing or does not fit T. All reads of a resource must use the same T.
 // The pointer stays the same until the object changes. The caller must not change the object.
 func Get[T any](o *Objects, resource, namespace, name string) *T {
-	obj := o.resources[resource][objectName{namespace, name}]
+	return decoded[T](o.resources[resource][objectName{namespace, name}])
+}
+
+func decoded[T any](obj *object) *T {
 	if obj == nil {
 		return nil
 	}
@@ -62,14 +62,11 @@ func Get[T any](o *Objects, resource, namespace, name string) *T {
 	return value
 }
 
-// List returns a resource's objects as Get does, sorted by namespace and name.
+// List returns a resource's objects as Get does, in any order.
 func List[T any](o *Objects, resource string) []*T {
-	names := slices.SortedFunc(maps.Keys(o.resources[resource]), func(a, b objectName) int {
-		return cmp.Or(cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.name, b.name))
-	})
-	all := make([]*T, 0, len(names))
-	for _, n := range names {
-		if value := Get[T](o, resource, n.namespace, n.name); value != nil {
+	all := make([]*T, 0, len(o.resources[resource]))
+	for _, obj := range o.resources[resource] {
+		if value := decoded[T](obj); value != nil {
 			all = append(all, value)
 		}
 	}

@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"regexp/syntax"
 	"slices"
 	"strings"
@@ -40,10 +39,9 @@ func matchesOf(in []v1.HTTPRouteMatch) ([]routing.Match, error) {
 func pathMatch(in v1.HTTPPathMatch) (m routing.Match, err error) {
 	switch kind, value := ptr.Deref(in.Type, v1.PathMatchPathPrefix), ptr.Deref(in.Value, "/"); kind {
 	case v1.PathMatchPathPrefix:
-		m.Path, err = url.PathUnescape(value)
+		m.Path = value
 	case v1.PathMatchExact:
-		m.PathType = routing.PathExact
-		m.Path, err = url.PathUnescape(value)
+		m.PathType, m.Path = routing.PathExact, value
 	case v1.PathMatchRegularExpression:
 		m.PathType = routing.PathRegex
 		m.Path, err = anchored(value)

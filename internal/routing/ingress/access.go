@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/internal/routing"
@@ -71,6 +72,15 @@ func (s *site) readExternalAuth() *routing.ExternalAuth {
 	if target == "" {
 		return nil
 	}
+	if auth.Method != "" && !httpguts.ValidHeaderFieldName(auth.Method) {
+		a.refuse("auth-method", "write one method, such as GET")
+	}
+	if !httpguts.ValidHeaderFieldValue(target + string(auth.SignIn)) {
+		a.refuse("auth-url", "write it and auth-signin on one line each")
+	}
+	if slices.ContainsFunc(auth.ResponseHeaders, func(name string) bool { return !httpguts.ValidHeaderFieldName(name) }) {
+		a.refuse("auth-response-headers", "write names of headers between commas")
+	}
 	auth.URL = routing.Template(target)
 	if strings.HasPrefix(target, "https://$host/") || strings.HasPrefix(target, "http://$host/") {
 		s.needExactHosts("auth-url") // or the client would choose the server that checks it
@@ -132,8 +142,11 @@ func secretName(in *networkingv1.Ingress, text string) string {
 }
 
 func (s *site) authorities(cas CAs, secret string) string {
-	s.readsCAs = true
-	return cas(s.ingress.Namespace, secret)
+	if s.cas == nil {
+		s.cas = map[string]string{}
+	}
+	s.cas[secret] = cas(s.ingress.Namespace, secret)
+	return s.cas[secret]
 }
 
 // backendOf returns the Service that a URL names, or nil for a host outside the cluster. The agent checks the addresses

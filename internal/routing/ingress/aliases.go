@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,7 +34,7 @@ func aliases(in *networkingv1.Ingress) map[string]string {
 
 // wwwRedirects maps each host's other form, with or without "www.", to the host.
 func wwwRedirects(in *networkingv1.Ingress) map[string]string {
-	if on, _ := strconv.ParseBool(strings.TrimSpace(in.Annotations[wwwAnnotation])); !on { // readTraffic reports a bad value
+	if on, _ := strconv.ParseBool(cmp.Or(strings.TrimSpace(in.Annotations[wwwAnnotation]), "false")); !on { // readTraffic reports a bad value
 		return nil
 	}
 	names := map[string]string{}

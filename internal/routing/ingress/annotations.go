@@ -16,6 +16,7 @@ const nginxPrefix = "nginx.ingress.kubernetes.io/"
 const (
 	AnnotationIgnored = "AnnotationIgnored"
 	RoutesClosed      = "RoutesClosed"
+	SecretIgnored     = "SecretIgnored"
 	HostTaken         = "HostTaken"
 	PathNotServed     = "PathNotServed"
 )

@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"cmp"
-	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
 )
@@ -54,10 +53,8 @@ func (all Classes) Serves(in *networkingv1.Ingress) bool {
 	return found
 }
 
-// byAge returns a sorted copy, the oldest first. Names decide within one second.
-func byAge(all []*networkingv1.Ingress) []*networkingv1.Ingress {
-	return slices.SortedFunc(slices.Values(all), func(a, b *networkingv1.Ingress) int {
-		return cmp.Or(cmp.Compare(a.CreationTimestamp.Unix(), b.CreationTimestamp.Unix()),
-			cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
-	})
+// compareAge puts the oldest first. Names decide within one second.
+func compareAge(a, b *networkingv1.Ingress) int {
+	return cmp.Or(cmp.Compare(a.CreationTimestamp.Unix(), b.CreationTimestamp.Unix()),
+		cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 }

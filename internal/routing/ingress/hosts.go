@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -31,23 +30,45 @@ type Claims map[string]*Claim
 
 // ClaimsOf gives each host of the Ingresses and of the other claims to a namespace.
 func ClaimsOf(ingresses []*networkingv1.Ingress, others ...Claim) Claims {
-	all := slices.Clone(others)
+	var all []*Claim
 	for _, in := range ingresses {
-		for _, host := range Hosts(in) {
-			all = append(all, Claim{host, "Ingress", in.Namespace, in.Name, in.CreationTimestamp.Time, in.Annotations[ShareAnnotation], false})
-		}
+		all = appendClaims(all, in)
 	}
-	slices.SortFunc(all, func(a, b Claim) int {
-		return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), cmp.Compare(a.Namespace, b.Namespace),
-			cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Host, b.Host))
+	return settle(all, others)
+}
+
+func appendClaims(all []*Claim, in *networkingv1.Ingress) []*Claim {
+	for _, host := range Hosts(in) {
+		all = append(all, &Claim{host, "Ingress", in.Namespace, in.Name, in.CreationTimestamp.Time, in.Annotations[ShareAnnotation], false})
+	}
+	return all
+}
+
+// settle decides among the claims of both lists. It reorders the first list.
+func settle(all []*Claim, others []Claim) Claims {
+	for _, other := range others {
+		all = append(all, &other)
+	}
+	slices.SortFunc(all, func(a, b *Claim) int {
+		return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), strings.Compare(a.Namespace, b.Namespace),
+			strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind), strings.Compare(a.Host, b.Host))
 	})
-	c := make(Claims, len(all))
-	for i, claim := range all {
-		if c[claim.Host] == nil && c.Conflict(claim.Namespace, claim.Host) == nil {
-			c[claim.Host] = &all[i]
+	c, wildcards := make(Claims, len(all)), false
+	for _, claim := range all {
+		if c[claim.Host] == nil && (!wildcards || c.Conflict(claim.Namespace, claim.Host) == nil) {
+			c[claim.Host], wildcards = claim, wildcards || !isExact(claim.Host)
 		}
 	}
 	return c
+}
+
+// Contests reports whether an Ingress claims a host that an Ingress of another namespace claims too.
+func Contests(in *networkingv1.Ingress, all []*networkingv1.Ingress) bool {
+	own := ClaimsOf([]*networkingv1.Ingress{in})
+	return slices.ContainsFunc(all, func(other *networkingv1.Ingress) bool {
+		return other.Namespace != in.Namespace &&
+			slices.ContainsFunc(Hosts(other), func(host string) bool { return own[host] != nil || own[wildcardOf(host)] != nil })
+	})
 }
 
 // Conflict returns the claim that keeps the namespace from using the host, or nil.
@@ -87,7 +108,12 @@ func Hosts(in *networkingv1.Ingress) []string {
 			}
 		}
 	}
-	hosts = slices.AppendSeq(slices.AppendSeq(hosts, maps.Keys(aliases(in))), maps.Keys(wwwRedirects(in)))
+	for alias := range aliases(in) {
+		hosts = append(hosts, alias)
+	}
+	for from := range wwwRedirects(in) {
+		hosts = append(hosts, from)
+	}
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
 }
@@ -109,7 +135,7 @@ type TLS struct {
 func TLSOf(all []*networkingv1.Ingress) []TLS {
 	claims := ClaimsOf(all)
 	var entries []TLS
-	for _, in := range byAge(all) {
+	for _, in := range slices.SortedFunc(slices.Values(all), compareAge) {
 		for _, entry := range in.Spec.TLS {
 			hosts := slices.DeleteFunc(slices.Clone(entry.Hosts), func(host string) bool { return claims.Conflict(in.Namespace, host) != nil })
 			if entry.SecretName != "" && len(hosts) > 0 {

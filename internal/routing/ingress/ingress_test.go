@@ -23,13 +23,13 @@ func TestProblems(t *testing.T) {
 			"auth-url: https://$host/oauth2/auth", "auth-url: https://login.example.com/?rd=$request_uri", "auth-url: http://check:8080/"},
 		AnnotationIgnored: {"proxy-body-size: m", "proxy-body-size: 99999999999g", "ssl-redirect: maybe", "limit-rps: 1", "enable-modsecurity: false",
 			"auth-cache-key: x", "satisfy: any", "backend-protocol: FCGI", "mirror-target: http://a.other.svc", "holt.dev/request-headers: a b: c",
-			"traefik.ingress.kubernetes.io/router.entrypoints: web"},
+			"traefik.ingress.kubernetes.io/router.entrypoints: web", "affinity: cookie; session-cookie-name: my session", "permanent-redirect: /a\nb"},
 		RoutesClosed: {"server-snippet: x", "enable-modsecurity: true", "auth-tls-match-cn: x", "whitelist-source-range: 10.0.0.0/8, office",
 			"whitelist-source-range: ,", "whitelist-source-ranges: 10.0.0.0/8", "auth-type: digest; auth-secret: s", "auth-secret: s", "auth-type: basic",
 			"auth-type: basic; auth-secret: other/s", "auth-url: http://a.other.svc/", "auth-url: http://localhost/", "auth-url: http://[::1]/",
 			"auth-url: http://169.254.0.7/", "auth-url: ftp://a/", "auth-url: https://$http_host/", "auth-url: https://$host/; Prefix *.h/ a",
 			"auth-tls-secret: missing", "proxy-ssl-verify: on", "traefik.ingress.kubernetes.io/router.middlewares: x",
-			"ingress.kubernetes.io/auth-type: basic"},
+			"ingress.kubernetes.io/auth-type: basic", "auth-url: http://check/; auth-method: GET POST"},
 	} {
 		for _, c := range cases {
 			in := ingresstest.New("i", strings.Split("Prefix h/ a; "+c, "; ")...)
@@ -75,6 +75,17 @@ func TestOnlyTheHolderOfAHostGetsACertificate(t *testing.T) {
 	newer.CreationTimestamp = metav1.Now()
 	if got := TLSOf([]*networkingv1.Ingress{newer, older}); len(got) != 1 || !slices.Equal(got[0].Hosts, []string{"g"}) {
 		t.Errorf("%+v", got)
+	}
+}
+
+// With one cookie for the whole host, the sessions of two Services would overwrite each other.
+func TestEachPathHasItsSessionCookie(t *testing.T) {
+	for line, want := range map[string]string{"class holt": "/api /", "session-cookie-path: /x": "/x /x", "use-regex: true": " "} {
+		in := ingresstest.New("i", "Prefix h/ a", "Prefix h/api/ b", "affinity: cookie", line)
+		rules := new(Translator).Translate([]*networkingv1.Ingress{in}, noCAs).HTTP.Hosts[0].Rules
+		if got := rules[0].Sticky.Path + " " + rules[1].Sticky.Path; got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
 	}
 }
 

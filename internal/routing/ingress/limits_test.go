@@ -26,7 +26,7 @@ func TestCertificatesOfAHostAreBounded(t *testing.T) {
 	for i := range 1000 {
 		in.Spec.TLS = append(in.Spec.TLS, networkingv1.IngressTLS{SecretName: fmt.Sprint("s", i)})
 	}
-	if r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil); len(r.HTTPS.Hosts[0].Certificates) != 64 {
-		t.Errorf("%d certificates", len(r.HTTPS.Hosts[0].Certificates))
+	if r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil); len(r.HTTPS.Hosts[0].Certificates) != 64 || len(r.Problems[in]) != 1 {
+		t.Errorf("%d certificates, problems %v", len(r.HTTPS.Hosts[0].Certificates), r.Problems[in])
 	}
 }

@@ -2,15 +2,33 @@ package ingress
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 
 	"github.com/holt-project/holt/internal/routing"
 )
 
-// addHost merges the sites of one host, which are sorted by age.
-func (r *Result) addHost(name string, sites []*site) {
-	host := routing.Host{Name: name, SingleLabel: name != "" && !isExact(name), Certificates: certificates(name, sites)}
+// mergedHost is what the sites of one host amount to. It depends on nothing else, and is immutable.
+type mergedHost struct {
+	sites         []*site // sorted by age
+	plain, secure routing.Host
+	named         *routing.Listener // replaces secure
+	problems      []siteProblem
+}
+
+type siteProblem struct {
+	site    *site
+	problem Problem
+}
+
+func (m *mergedHost) problem(s *site, reason, format string, args ...any) {
+	m.problems = append(m.problems, siteProblem{s, Problem{reason, fmt.Sprintf(format, args...)}})
+}
+
+func mergeHost(name string, sites []*site) *mergedHost {
+	m := &mergedHost{sites: sites}
+	host := routing.Host{Name: name, SingleLabel: name != "" && !isExact(name), Certificates: m.certificates(name)}
 	var guard *site // the first site that asks clients for certificates
 	tls := false
 	for _, s := range sites {
@@ -21,13 +39,13 @@ func (r *Result) addHost(name string, sites []*site) {
 			guard = s
 		}
 	}
-	paths, canaries := r.mergePaths(name, sites)
+	paths, canaries := m.mergePaths(name)
 	var passthrough *routing.Rule
 	for _, p := range paths {
 		rule := p.rule
 		switch {
 		case guard != nil && (p.site.passthrough || p.site.clientAuth != nil && *p.site.clientAuth != *guard.clientAuth):
-			r.problem(p.site, RoutesClosed, "%s%s answers 503: use the auth-tls-secret of the Ingress %s, which has the same host",
+			m.problem(p.site, RoutesClosed, "%s%s answers 503: use the auth-tls-secret of the Ingress %s, which has the same host",
 				name, p.text, guard.ingress.Name)
 			rule = p.site.closed(rule.Match)
 		case p.site.passthrough && len(rule.Backends) > 0 && (passthrough == nil || p.text == "/"):
@@ -46,19 +64,20 @@ func (r *Result) addHost(name string, sites []*site) {
 	switch {
 	case guard != nil:
 		named.Protocol, named.ClientAuth, named.Hosts = routing.HTTPS, guard.clientAuth, []routing.Host{host}
-		r.Named = append(r.Named, named)
+		m.named = &named
 		challenges := slices.DeleteFunc(slices.Clone(host.Rules), func(rule *routing.Rule) bool { return !isChallenge(rule) })
 		// The status is for a trusted proxy that claims HTTPS on the plain port.
 		host.Rules = append(challenges, &routing.Rule{Source: guard.template.Source, RedirectToHTTPS: true, Status: http.StatusForbidden})
 	case passthrough != nil:
 		stream := &routing.Rule{Source: passthrough.Source, Backends: []routing.Backend{{Endpoints: passthrough.Backends[0].Endpoints, Weight: 1}}}
 		named.Protocol, named.Hosts = routing.TLSPassthrough, []routing.Host{{Name: name, Rules: []*routing.Rule{stream}}}
-		r.Named = append(r.Named, named)
+		m.named = &named
 	default:
-		r.HTTPS.Hosts = append(r.HTTPS.Hosts, host)
+		m.secure = host
 	}
 	host.Certificates = nil
-	r.HTTP.Hosts = append(r.HTTP.Hosts, host)
+	m.plain = host
+	return m
 }
 
 // pathKey is the same for two paths that conflict.
@@ -78,10 +97,10 @@ func (p path) rank() int {
 }
 
 // mergePaths returns a host's paths in the order of precedence, and the canaries of these paths.
-func (r *Result) mergePaths(host string, sites []*site) (paths []path, canaries map[pathKey]path) {
+func (m *mergedHost) mergePaths(host string) (paths []path, canaries map[pathKey]path) {
 	taken := map[pathKey]*site{}
 	var trials []path
-	for _, s := range sites {
+	for _, s := range m.sites {
 		for _, p := range s.paths[host] {
 			switch first := taken[p.key()]; {
 			case s.canary != nil:
@@ -89,14 +108,14 @@ func (r *Result) mergePaths(host string, sites []*site) (paths []path, canaries 
 			case first == nil:
 				taken[p.key()], paths = s, append(paths, p)
 			case first != s:
-				r.problem(s, PathNotServed, "%s%s is served by the older Ingress %s/%s: remove the path from one of the two",
+				m.problem(s, PathNotServed, "%s%s is served by the older Ingress %s/%s: remove the path from one of the two",
 					host, p.text, first.ingress.Namespace, first.ingress.Name)
 			}
 		}
 	}
 	for _, p := range trials {
 		if main := taken[p.key()]; main == nil || main.ingress.Namespace != p.site.ingress.Namespace || canaries[p.key()].site != nil {
-			r.problem(p.site, PathNotServed, "the canary of %s%s needs an Ingress of this namespace with the same path and no other canary", host, p.text)
+			m.problem(p.site, PathNotServed, "the canary of %s%s needs an Ingress of this namespace with the same path and no other canary", host, p.text)
 			continue
 		}
 		if canaries == nil {
@@ -104,7 +123,7 @@ func (r *Result) mergePaths(host string, sites []*site) (paths []path, canaries 
 		}
 		canaries[p.key()] = p
 	}
-	if s := fallbackOf(host, sites); s != nil {
+	if s := fallbackOf(host, m.sites); s != nil {
 		paths = append(paths, path{rule: s.fallback, site: s})
 	}
 	slices.SortStableFunc(paths, func(a, b path) int { return cmp.Compare(b.rank(), a.rank()) })

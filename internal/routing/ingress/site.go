@@ -30,7 +30,8 @@ type site struct {
 
 	paths    map[string][]path // by host; a host may have no paths
 	fallback *routing.Rule     // of the default backend
-	readsCAs bool
+	claims   []*Claim
+	cas      map[string]string // what it has read, by the Secret's name
 }
 
 // path is a rule with the path that the Ingress gave it.
@@ -41,7 +42,7 @@ type path struct {
 }
 
 func newSite(in *networkingv1.Ingress, cas CAs) *site {
-	s := &site{ingress: in, tls: indexTLS(in), notes: annotations{values: in.Annotations}, paths: map[string][]path{},
+	s := &site{ingress: in, claims: appendClaims(nil, in), tls: indexTLS(in), notes: annotations{values: in.Annotations}, paths: map[string][]path{},
 		template: routing.Rule{Source: routing.Source{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name}}}
 	s.readTraffic()
 	s.readBackend(cas)
@@ -61,6 +62,16 @@ func newSite(in *networkingv1.Ingress, cas CAs) *site {
 		s.paths[from] = []path{s.redirect(routing.Match{Path: "/"}, &routing.Redirect{Status: http.StatusPermanentRedirect, Hostname: to})}
 	}
 	return s
+}
+
+// outdated reports whether the trusted certificates have changed since the translation.
+func (s *site) outdated(cas CAs) bool {
+	for secret, read := range s.cas {
+		if cas(s.ingress.Namespace, secret) != read {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *site) addRule(rule networkingv1.IngressRule) {
@@ -122,7 +133,7 @@ func (s *site) rule(m routing.Match, to networkingv1.IngressBackend) *routing.Ru
 	if backend.Endpoints.Port == "" {
 		backend.Endpoints.Port = strconv.Itoa(int(to.Service.Port.Number))
 	}
-	rule.Match, rule.Backends = m, []routing.Backend{backend}
+	rule.Match, rule.Backends, rule.Sticky = m, []routing.Backend{backend}, stickyFor(rule.Sticky, m)
 	return &rule
 }
 

@@ -9,21 +9,29 @@ import (
 // maxCertificates bounds the Secrets that one host gets.
 const maxCertificates = 64
 
-// tlsEntries holds positions in an Ingress's spec.tls.
+// tlsEntries holds the Secrets' names under spec.tls. Each list ends one name beyond the limit.
 type tlsEntries struct {
-	byHost   map[string][]int
-	hostless []int
+	byHost   map[string][]string
+	hostless []string
 }
 
 func indexTLS(in *networkingv1.Ingress) tlsEntries {
-	t := tlsEntries{byHost: map[string][]int{}}
-	for i, entry := range in.Spec.TLS {
-		if len(entry.Hosts) == 0 && len(t.hostless) < maxCertificates {
-			t.hostless = append(t.hostless, i)
+	t := tlsEntries{byHost: map[string][]string{}}
+	namesHosts := slices.ContainsFunc(in.Spec.Rules, func(r networkingv1.IngressRule) bool { return r.Host != "" })
+	for _, entry := range in.Spec.TLS {
+		add := func(names []string) []string {
+			if entry.SecretName == "" || len(names) > maxCertificates || slices.Contains(names, entry.SecretName) {
+				return names
+			}
+			return append(names, entry.SecretName)
+		}
+		if len(entry.Hosts) == 0 {
+			t.hostless = add(t.hostless)
 		}
 		for _, host := range entry.Hosts {
-			if len(t.byHost[host]) < maxCertificates {
-				t.byHost[host] = append(t.byHost[host], i)
+			t.byHost[host] = add(t.byHost[host])
+			if !namesHosts && !isExact(host) { // the wildcard's requests reach the rules without a host
+				t.hostless = add(t.hostless)
 			}
 		}
 	}
@@ -32,20 +40,26 @@ func indexTLS(in *networkingv1.Ingress) tlsEntries {
 
 // lists reports whether an entry names the host or its wildcard.
 func (t tlsEntries) lists(host string) bool {
-	return t.byHost[host] != nil || t.byHost[wildcardOf(host)] != nil
+	_, exact := t.byHost[host]
+	_, wildcard := t.byHost[wildcardOf(host)]
+	return exact || wildcard
 }
 
 // certificates returns the keys of a host's Secrets. An entry without hosts serves all hosts of its Ingress.
-func certificates(host string, sites []*site) []string {
+func (m *mergedHost) certificates(host string) []string {
 	var keys []string
-	for _, s := range sites {
-		entries := slices.Concat(s.tls.byHost[host], s.tls.byHost[wildcardOf(host)], s.tls.hostless)
-		slices.Sort(entries)
-		for _, i := range entries {
-			name := s.ingress.Spec.TLS[i].SecretName
-			if key := s.ingress.Namespace + "/" + name; name != "" && len(keys) < maxCertificates && !slices.Contains(keys, key) {
-				keys = append(keys, key)
+	for _, s := range m.sites {
+		for _, name := range slices.Concat(s.tls.byHost[host], s.tls.byHost[wildcardOf(host)], s.tls.hostless) {
+			key := s.ingress.Namespace + "/" + name
+			if slices.Contains(keys, key) {
+				continue
 			}
+			if len(keys) == maxCertificates {
+				m.problem(s, SecretIgnored, "the host %q has more than %d Secrets, so it does not use %s and later ones: "+
+					"give each entry of spec.tls its own hosts", host, maxCertificates, name)
+				break
+			}
+			keys = append(keys, key)
 		}
 	}
 	return keys

@@ -85,7 +85,9 @@ func readPath(a *annotations, name string) string {
 func readRedirect(a *annotations) *routing.Redirect {
 	read := func(name string, status int) *routing.Redirect {
 		status = a.number(name+"-code", status, http.StatusMultipleChoices, http.StatusPermanentRedirect)
-		if url := a.text(name); url != "" {
+		if url := a.text(name); !httpguts.ValidHeaderFieldValue(url) {
+			a.ignore(name, "write the URL on one line")
+		} else if url != "" {
 			return &routing.Redirect{Status: status, URL: routing.Template(url)}
 		}
 		return nil
@@ -125,11 +127,29 @@ func readSticky(a *annotations) *routing.Sticky {
 	switch a.text("affinity") {
 	case "":
 	case "cookie":
-		return sticky
+		if validCookie(sticky) {
+			return sticky
+		}
+		a.ignore("affinity", "correct session-cookie-name, session-cookie-path or session-cookie-domain")
 	default:
 		a.ignore("affinity", `write "cookie"`)
 	}
 	return nil
+}
+
+func validCookie(s *routing.Sticky) bool {
+	return (&http.Cookie{Name: s.Name, Path: s.Path, Domain: s.Domain}).Valid() == nil
+}
+
+// stickyFor limits a cookie without a path to the rule's path, as ingress-nginx does. sticky may be nil.
+func stickyFor(sticky *routing.Sticky, m routing.Match) *routing.Sticky {
+	if sticky != nil && sticky.Path == "" && m.PathType != routing.PathRegex {
+		limited := *sticky
+		if limited.Path = m.Path; validCookie(&limited) {
+			return &limited
+		}
+	}
+	return sticky
 }
 
 // readRetry needs the word non_idempotent, because a routing.Retry repeats every method.

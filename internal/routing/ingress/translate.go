@@ -45,6 +45,20 @@ func Check(in *networkingv1.Ingress, cas CAs) []Problem {
 	return problems[:min(len(problems), limit)]
 }
 
+// Rules returns the rules that an Ingress has by itself.
+func Rules(in *networkingv1.Ingress, cas CAs) (rules []*routing.Rule) {
+	s := newSite(in, cas)
+	for _, host := range slices.Sorted(maps.Keys(s.paths)) {
+		for _, p := range s.paths[host] {
+			rules = append(rules, p.rule)
+		}
+	}
+	if s.fallback != nil {
+		rules = append(rules, s.fallback)
+	}
+	return rules
+}
+
 // Result is what all Ingresses amount to.
 type Result struct {
 	// HTTP and HTTPS serve most hosts. Named serves the hosts that need a TLS handshake of their own.
@@ -53,46 +67,106 @@ type Result struct {
 	Problems    map[*networkingv1.Ingress][]Problem
 }
 
-func (r *Result) problem(s *site, reason, format string, args ...any) {
-	r.Problems[s.ingress] = append(r.Problems[s.ingress], Problem{reason, fmt.Sprintf(format, args...)})
+func (r *Result) report(s *site, problems ...Problem) {
+	if len(problems) > 0 {
+		r.Problems[s.ingress] = append(r.Problems[s.ingress], problems...)
+	}
 }
 
-// Translator translates again only the Ingresses whose pointer is new, so the others keep their rules' pointers.
-// The zero value is ready, and one goroutine uses it.
+func (r *Result) add(m *mergedHost) {
+	if r.HTTP.Hosts = append(r.HTTP.Hosts, m.plain); m.named != nil {
+		r.Named = append(r.Named, *m.named)
+	} else {
+		r.HTTPS.Hosts = append(r.HTTPS.Hosts, m.secure)
+	}
+	for _, p := range m.problems {
+		r.report(p.site, p.problem)
+	}
+}
+
+// Translator translates again only the Ingresses whose pointer is new, and merges again only their hosts. The other
+// hosts keep their rules' pointers. The zero value is ready, and one goroutine uses it.
 type Translator struct {
-	sites map[*networkingv1.Ingress]*site
+	sites []*site // sorted by age
+	hosts map[string]*hostState
+}
+
+type hostState struct {
+	name   string
+	sites  []*site // of the current translation
+	merged *mergedHost
 }
 
 // Translate merges the Ingresses, all of which are Holt's. In every conflict the older Ingress wins.
 func (t *Translator) Translate(all []*networkingv1.Ingress, cas CAs, others ...Claim) *Result {
-	r := &Result{HTTP: routing.Listener{Port: HTTPPort, Protocol: routing.HTTP}, HTTPS: routing.Listener{Port: HTTPSPort, Protocol: routing.HTTPS},
-		Problems: map[*networkingv1.Ingress][]Problem{}}
-	all = byAge(all)
-	known, claims, hosts := t.sites, ClaimsOf(all, others...), map[string][]*site{}
-	t.sites = make(map[*networkingv1.Ingress]*site, len(all))
+	t.updateSites(all, cas)
+	r := &Result{Problems: map[*networkingv1.Ingress][]Problem{}}
+	hosts := t.assignHosts(r, others)
+	r.HTTP = routing.Listener{Port: HTTPPort, Protocol: routing.HTTP, Hosts: make([]routing.Host, 0, len(hosts))}
+	r.HTTPS = routing.Listener{Port: HTTPSPort, Protocol: routing.HTTPS, Hosts: make([]routing.Host, 0, len(hosts))}
+	if len(t.hosts) > len(hosts) {
+		maps.DeleteFunc(t.hosts, func(_ string, h *hostState) bool { return len(h.sites) == 0 })
+	}
+	for _, h := range hosts {
+		if h.merged == nil || !slices.Equal(h.merged.sites, h.sites) {
+			h.merged = mergeHost(h.name, slices.Clone(h.sites))
+		}
+		r.add(h.merged)
+		clear(h.sites)
+		h.sites = h.sites[:0]
+	}
+	return r
+}
+
+func (t *Translator) updateSites(all []*networkingv1.Ingress, cas CAs) {
+	missing := make(map[*networkingv1.Ingress]bool, len(all))
 	for _, in := range all {
-		s := known[in]
-		if s == nil || s.readsCAs {
-			s = newSite(in, cas)
+		missing[in] = true
+	}
+	t.sites = slices.DeleteFunc(t.sites, func(s *site) bool { return !missing[s.ingress] || s.outdated(cas) })
+	for _, s := range t.sites {
+		delete(missing, s.ingress)
+	}
+	for _, in := range slices.SortedFunc(maps.Keys(missing), compareAge) {
+		at, _ := slices.BinarySearchFunc(t.sites, in, func(s *site, in *networkingv1.Ingress) int { return compareAge(s.ingress, in) })
+		t.sites = slices.Insert(t.sites, at, newSite(in, cas))
+	}
+}
+
+// assignHosts gives each host the sites that may use it. It returns the hosts in the order of their oldest sites.
+func (t *Translator) assignHosts(r *Result, others []Claim) []*hostState {
+	if t.hosts == nil {
+		t.hosts = map[string]*hostState{}
+	}
+	hosts := make([]*hostState, 0, len(t.sites))
+	assign := func(name string, s *site) {
+		h := t.hosts[name]
+		if h == nil {
+			h = &hostState{name: name}
+			t.hosts[name] = h
 		}
-		t.sites[in] = s
-		if len(s.notes.problems) > 0 {
-			r.Problems[in] = slices.Clone(s.notes.problems)
+		if h.sites = append(h.sites, s); len(h.sites) == 1 {
+			hosts = append(hosts, h)
 		}
+	}
+	wishes := make([]*Claim, 0, len(t.sites))
+	for _, s := range t.sites {
+		wishes = append(wishes, s.claims...)
+	}
+	claims := settle(wishes, others)
+	for _, s := range t.sites {
+		r.report(s, s.notes.problems...)
 		if _, hostless := s.paths[""]; hostless || s.fallback != nil && (!s.exactHosts || len(s.paths) == 0) {
-			hosts[""] = append(hosts[""], s)
+			assign("", s)
 		}
-		for _, name := range Hosts(in) {
-			if first := claims.Conflict(in.Namespace, name); first != nil {
-				r.problem(s, HostTaken, "the host %s is not served, because it belongs to the older %s: "+
-					"choose another host, or give that object the annotation %s=%s", name, first, ShareAnnotation, in.Namespace)
+		for _, c := range s.claims {
+			if first := claims.Conflict(c.Namespace, c.Host); first != nil {
+				r.report(s, Problem{HostTaken, fmt.Sprintf("the host %s is not served, because it belongs to the older %s: "+
+					"choose another host, or give that object the annotation %s=%s", c.Host, first, ShareAnnotation, c.Namespace)})
 			} else {
-				hosts[name] = append(hosts[name], s)
+				assign(c.Host, s)
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(hosts)) {
-		r.addHost(name, hosts[name])
-	}
-	return r
+	return hosts
 }

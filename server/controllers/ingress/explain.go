@@ -53,19 +53,12 @@ func Explain(v fsm.View, in *networkingv1.Ingress, now time.Time, others ...Host
 		return e
 	}
 	e.Hosts, e.Port = ingress.Hosts(in), portOf(in)
-	result := translate(&ingress.Translator{}, v, others)
-	for _, p := range result.Problems[in] {
+	for _, p := range translate(&ingress.Translator{}, v, others).Problems[in] {
 		e.Add("routes", "%s", p.Message)
 	}
 	seen := map[routing.EndpointsKey]bool{}
-	for _, l := range append(result.Named, result.HTTPS) {
-		for _, host := range l.Hosts {
-			for _, rule := range host.Rules {
-				if rule.Source.Namespace == in.Namespace && rule.Source.Name == in.Name {
-					e.checkRule(v, rule, seen)
-				}
-			}
-		}
+	for _, rule := range ingress.Rules(in, sitefeed.CAs(v)) {
+		e.checkRule(v, rule, seen)
 	}
 	e.checkNodes(v)
 	e.checkCertificates(v, in, now)

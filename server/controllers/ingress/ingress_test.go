@@ -120,6 +120,9 @@ func TestExplain(t *testing.T) {
 	annotate(map[string]string{acmestate.ConditionsAnnotation: `{"s":{"status":"False","message":"the CA refuses"}}`})
 	expect("no TCP port 80", "port 443 is blocked on the node n1: another program", "the CA refuses")
 
+	annotate(map[string]string{"cert-manager.io/cluster-issuer": "ca"})
+	expect("no TCP port 80", "is blocked", "the annotation cert-manager.io/cluster-issuer")
+
 	annotate(nil)
 	ct.Edit(c, "a", func(s *corev1.Service) { s.Spec.Ports[0].Port = 80 })
 	ct.Edit(c, "n1", func(n *corev1.Node) { n.Annotations[feed.ReportAnnotation] = listening })
@@ -134,4 +137,16 @@ func TestExplain(t *testing.T) {
 	expect()
 	now = now.Add(48 * time.Hour)
 	expect("expired")
+}
+
+func TestExplainACanary(t *testing.T) {
+	c := ct.New(t)
+	c.Create(NewClass(true))
+	c.Create(ingresstest.New("main", "Prefix h.example/ a"))
+	c.Create(ingresstest.New("trial", "Prefix h.example/ b", "canary: true", "canary-weight: 10"))
+	v := c.Store.View()
+	o, _ := v.Get(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "trial"})
+	if got := Explain(v, o.Value.(*networkingv1.Ingress), time.Now()).Findings; !strings.Contains(got[0].Message, "Service b does not exist") {
+		t.Error(got)
+	}
 }
