@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,6 +60,14 @@ apiVersion: v1
 kind: Service
 metadata: {name: further-%[1]s}
 spec: {clusterIP: "%[4]s", selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: %[1]s}
+spec:
+  rules:
+  - host: %[1]s.example
+    http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: %[1]s, port: {number: 80}}}}]}
 `
 
 func TestDualStackCluster(t *testing.T) {
@@ -119,6 +128,12 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 			_, err := harness.AwaitAnswers(within(t, bound), nodeURL(localcluster.Host{Address: ip}, port), 1)
 			must(t, err)
 		}
+		for _, node := range slices.Concat(client.HostIPs, web.HostIPs) { // each family of clients reaches each family of pods
+			must(t, harness.Await(within(t, bound), "the site answers at "+node.IP, func(ctx context.Context) error {
+				return newSiteClient(node.IP).once(ctx, name+".example", "")
+			}))
+		}
+		n.awaitOutput(t, web.HostIPs[i].IP, "get", "-n", "net", "ingress", name, "-o", "jsonpath={.status}")
 		n.awaitOutput(t, "pod=web", "get", "--raw", "/api/v1/namespaces/net/services/"+name+":80/proxy/")
 		inClient(own+"\tclient", "cat", "/etc/hosts")
 	}

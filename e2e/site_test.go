@@ -123,6 +123,10 @@ func TestSiteOutlivesItsAgent(t *testing.T) {
 		must(t, err)
 		agent, err := strconv.Atoi(strings.TrimSpace(string(child)))
 		must(t, err)
+		stop := func() {}
+		if signal == syscall.SIGTERM {
+			stop = postOnLastingConnections(t, nodeURL(host, 80))
+		}
 		must(t, syscall.Kill(agent, signal))
 		must(t, harness.Await(within(t, bound), "the agent has ended", func(context.Context) error {
 			if syscall.Kill(agent, 0) == nil {
@@ -131,6 +135,7 @@ func TestSiteOutlivesItsAgent(t *testing.T) {
 			return nil
 		}))
 		must(t, get(within(t, bound)))
+		stop()
 	}
 	kubectl(t, c, "delete", "ingress", "site")
 	must(t, harness.Await(within(t, bound), "the stored socket is closed", func(ctx context.Context) error {
@@ -139,6 +144,39 @@ func TestSiteOutlivesItsAgent(t *testing.T) {
 		}
 		return nil
 	}))
+}
+
+// postOnLastingConnections sends requests that clients do not repeat, by HTTP/1.1 and HTTP/2. Every failure fails the test.
+func postOnLastingConnections(t *testing.T, url string) (stop func()) {
+	var wg sync.WaitGroup
+	var stopped atomic.Bool
+	stop = func() {
+		stopped.Store(true)
+		wg.Wait()
+	}
+	t.Cleanup(stop)
+	for _, http2 := range []bool{false, true} {
+		transport := &http.Transport{Protocols: new(http.Protocols), ResponseHeaderTimeout: bound}
+		transport.Protocols.SetHTTP1(!http2)
+		transport.Protocols.SetUnencryptedHTTP2(http2)
+		req, err := http.NewRequest(http.MethodPost, url, nil)
+		must(t, err)
+		post := func() bool {
+			resp, err := transport.RoundTrip(req.Clone(req.Context()))
+			if err != nil {
+				t.Errorf("a request by %v was lost: %v", transport.Protocols, err)
+			}
+			return err == nil && resp.Body.Close() == nil
+		}
+		post()
+		wg.Go(func() {
+			defer transport.CloseIdleConnections()
+			for post() && !stopped.Load() {
+				time.Sleep(5 * time.Millisecond)
+			}
+		})
+	}
+	return stop
 }
 
 // siteClient sends all requests to port 443 of one node.
