@@ -25,7 +25,10 @@ import (
 	"github.com/holt-project/holt/internal/client"
 )
 
-const applies = 10
+const (
+	applies    = 20
+	settleTime = 200 * time.Millisecond // the previous Ingress gets its status
+)
 
 // measureCluster gives a local cluster the sites, and then applies further Ingresses one by one.
 func measureCluster(ctx context.Context, dir string) (table figures.Table, err error) {
@@ -47,7 +50,7 @@ func measureCluster(ctx context.Context, dir string) (table figures.Table, err e
 	if err := errors.Join(beforeErr, createSites(ctx, c, dir)); err != nil {
 		return table, err
 	}
-	var fromKubectl, fromRequest []time.Duration
+	var fromKubectl, fromRequest, kubectlAlone []time.Duration
 	for i := range applies {
 		took, err := untilServed(ctx, c, fmt.Sprintf("created-%d.test", i), func(in *networkingv1.Ingress) error { return createIngress(ctx, c, in) })
 		if fromRequest = append(fromRequest, took); err != nil {
@@ -57,6 +60,12 @@ func measureCluster(ctx context.Context, dir string) (table figures.Table, err e
 		if fromKubectl = append(fromKubectl, took); err != nil {
 			return table, err
 		}
+		time.Sleep(settleTime)
+		start := time.Now()
+		if err := apply(ctx, c, dir, ingress("dry.test"), "--dry-run=client"); err != nil {
+			return table, err
+		}
+		kubectlAlone = append(kubectlAlone, time.Since(start))
 	}
 	after, _, err := figures.Memory(c.Agents()[0].PID)
 	row := func(name string, took []time.Duration) []string {
@@ -65,6 +74,7 @@ func measureCluster(ctx context.Context, dir string) (table figures.Table, err e
 	return figures.Table{Name: "web-cluster", Header: []string{"figure", "median", "worst"}, Rows: [][]string{
 		row("request that creates an Ingress to the first answer on all nodes, ms", fromRequest),
 		row("start of kubectl apply to the first answer on all nodes, ms", fromKubectl),
+		row("kubectl apply --dry-run=client, which writes nothing, ms", kubectlAlone),
 		{"agent's memory without sites, MiB", number(float64(before) / (1 << 20))},
 		{fmt.Sprintf("agent's memory with %d routes and certificates, MiB", *sites), number(float64(after) / (1 << 20))},
 	}}, err
@@ -97,11 +107,11 @@ func createIngress(ctx context.Context, c *harness.Cluster, in *networkingv1.Ing
 	return store(ctx, c, networkingv1.SchemeGroupVersion.WithResource("ingresses"), in)
 }
 
-func apply(ctx context.Context, c *harness.Cluster, dir string, in *networkingv1.Ingress) error {
+func apply(ctx context.Context, c *harness.Cluster, dir string, in *networkingv1.Ingress, flags ...string) error {
 	file := filepath.Join(dir, "ingress.json")
 	data, err := json.Marshal(in)
 	if err = errors.Join(err, os.WriteFile(file, data, 0o600)); err == nil {
-		_, err = c.Kubectl(ctx, "apply", "-f", file)
+		_, err = c.Kubectl(ctx, append([]string{"apply", "-f", file}, flags...)...)
 	}
 	return err
 }
@@ -146,7 +156,7 @@ func createSites(ctx context.Context, c *harness.Cluster, dir string) error {
 
 // untilServed measures from the call of create until every node has given the pod's answer.
 func untilServed(ctx context.Context, c *harness.Cluster, host string, create func(*networkingv1.Ingress) error) (time.Duration, error) {
-	time.Sleep(200 * time.Millisecond) // the previous Ingress gets its status
+	time.Sleep(settleTime)
 	transport := new(http.Transport)
 	defer transport.CloseIdleConnections()
 	creator, ctx := errgroup.WithContext(ctx)
@@ -154,7 +164,7 @@ func untilServed(ctx context.Context, c *harness.Cluster, host string, create fu
 	creator.Go(func() error { return create(ingress(host)) })
 	for _, node := range c.Agents() {
 		for get(ctx, transport, "http://"+node.Address, host) != nil && ctx.Err() == nil {
-			time.Sleep(time.Millisecond)
+			time.Sleep(2 * time.Millisecond)
 		}
 	}
 	return time.Since(start), errors.Join(ctx.Err(), creator.Wait())

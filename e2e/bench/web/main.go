@@ -15,7 +15,7 @@ import (
 
 var (
 	sites   = flag.Int("sites", 1000, "number of hosts, each with a route and a certificate")
-	rounds  = flag.Int("rounds", 3, "measurements of each figure and proxy")
+	rounds  = flag.Int("rounds", 7, "measurements of each figure and proxy")
 	seconds = flag.Int("seconds", 2, "length of one measurement with kept connections")
 	only    = flag.String("only", "", `measure only the loads whose name contains this text, or only the "cluster"`)
 	profile = flag.String("cpuprofile", "", "file for a CPU profile of Holt's proxy")
@@ -94,7 +94,7 @@ func compare(ctx context.Context, dir string) (figures.Table, error) {
 	}
 	for _, load := range loads {
 		for turn := 0; turn < *rounds*len(s.proxies) && strings.Contains(load.name, *only); turn++ {
-			i := turn % len(s.proxies)
+			i := (turn + turn/len(s.proxies)) % len(s.proxies) // each round begins with another proxy
 			p := s.proxies[i]
 			before, beforeErr := figures.CPU(p.pid)
 			got, err := load.run(ctx, dir, p.addr)
