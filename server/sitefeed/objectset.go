@@ -39,8 +39,10 @@ type entry struct {
 func (s *objectSet) next(v fsm.View, keys []fsm.Key, changed func(resource string) bool, log *slog.Logger) *objectSet {
 	next := &objectSet{entries: make(map[fsm.Key]*entry, len(keys))}
 	sums := make([][]byte, 0, len(keys))
+	remaining := 0 // keys of s
 	for _, k := range keys {
-		e := s.entries[k]
+		old := s.entries[k]
+		e := old
 		if next.entries[k] != nil {
 			continue
 		}
@@ -57,8 +59,17 @@ func (s *objectSet) next(v fsm.View, keys []fsm.Key, changed func(resource strin
 		}
 		next.entries[k] = e
 		sums = append(sums, e.sum[:])
+		if old != nil {
+			remaining++
+		}
+		if e != old {
+			next.changes = append(next.changes, e.line)
+		}
 	}
-	if next.changes = next.diff(s); len(next.changes) == 0 {
+	if remaining < len(s.entries) { // only removals need a comparison of both sets
+		next.changes = next.diff(s)
+	}
+	if len(next.changes) == 0 {
 		return s
 	}
 	slices.SortFunc(sums, bytes.Compare)
