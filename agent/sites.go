@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/memory"
 )
 
 // newSites needs the agent's network and pods.
@@ -29,7 +30,7 @@ func newSites(a *agent) *sites.Sites {
 		Permits:   a.policies.PermitsSite,
 		Dial:      new(net.Dialer).DialContext,
 		Warn:      func(reason, message string) { a.cluster.recordNode(corev1.EventTypeWarning, reason, message) },
-		AccessLog: os.Stdout, Log: a.Log,
+		AccessLog: os.Stdout, Log: a.Log, TuneMemory: memory.ForProxy().Run,
 	})
 }
 

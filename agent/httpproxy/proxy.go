@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"log/slog"
@@ -141,6 +142,9 @@ func (p *Proxy) SetCertificate(key string, certPEM, keyPEM []byte) error {
 	}
 	cert, err := routing.KeyPair(certPEM, keyPEM)
 	if err == nil {
+		if leaf := cert.Leaf; leaf != nil { // the other fields are never read, and would lengthen every garbage collection
+			cert.Leaf = &x509.Certificate{DNSNames: leaf.DNSNames, IPAddresses: leaf.IPAddresses, NotAfter: leaf.NotAfter}
+		}
 		p.certificates.byKey.put(key, &cert)
 	}
 	return err

@@ -58,7 +58,8 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 	t.Setenv("NOTIFY_SOCKET", "")
 	f.stream, f.batches = io.Pipe()
 	cfg := Config{NodeName: "n1", API: f, Services: f.services, Node: f.currentNode, Pods: func() []*corev1.Pod { return nil },
-		Guard: testGuard(), Listen: f.listen, Dial: f.dial, Warn: func(string, string) {}, Log: slog.New(slog.DiscardHandler)}
+		TuneMemory: func(context.Context) {},
+		Guard:      testGuard(), Listen: f.listen, Dial: f.dial, Warn: func(string, string) {}, Log: slog.New(slog.DiscardHandler)}
 	for _, c := range change {
 		c(&cfg)
 	}

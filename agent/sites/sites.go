@@ -57,6 +57,8 @@ type Config struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Permits reports whether network policies let sites reach a backend.
 	Permits func(backend netip.AddrPort) bool
+	// TuneMemory runs from the first site until its context ends.
+	TuneMemory func(context.Context)
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)
 	AccessLog io.Writer
@@ -167,6 +169,7 @@ func (s *Sites) start(ctx context.Context) bool {
 		s.cfg.Log.Error("sites cannot be served", "error", err)
 		return false
 	}
+	s.wg.Go(func() { s.cfg.TuneMemory(ctx) })
 	s.wg.Go(func() {
 		s.cfg.Services.Follow(ctx, func(entries []servicefeed.Entry) { send(ctx, s.services, entries) })
 	})

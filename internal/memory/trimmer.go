@@ -18,6 +18,8 @@ const (
 	// worth is how many bytes there must be to give back, and at least a quarter of the live heap: collecting costs
 	// as much as there is live.
 	worth = 8 << 20
+	// heavy is how many bytes a second a process allocates at least to get its Headroom. It keeps it for heavyFor seconds.
+	heavy, heavyFor = 8 << 20, 30
 )
 
 // Usage is what the heap has cost and holds, in bytes.
@@ -38,6 +40,8 @@ type Trimmer struct {
 	Spare func(percent int)
 	// Starting makes the first quiet moment give back the garbage of the start, however little that is.
 	Starting bool
+	// Headroom is how many bytes the heap may grow at least between collections under heavy load.
+	Headroom uint64
 }
 
 // New makes a Trimmer of this process's heap. GOGC is its user's, if set.
@@ -46,6 +50,14 @@ func New() Trimmer {
 	if os.Getenv("GOGC") != "" {
 		t.Spare = func(int) {}
 	}
+	return t
+}
+
+// ForProxy makes the Trimmer of a process that forwards requests. Each collection delays the requests in flight, and a
+// small heap would be collected many times a second.
+func ForProxy() Trimmer {
+	t := New()
+	t.Headroom = 32 << 20
 	return t
 }
 
@@ -65,20 +77,28 @@ func (t Trimmer) Run(ctx context.Context) {
 	defer tick.Stop()
 	before := t.Read().Allocated
 	percent := 100
-	for calm := 0; ; {
+	for calm, loaded := 0, 0; ; {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
 		now := t.Read()
-		if next := spared(now.Live); max(next-percent, percent-next) >= 5 { // the world stops for it
+		if loaded = max(loaded-1, 0); t.Headroom > 0 && now.Allocated-before > heavy {
+			loaded = heavyFor
+		}
+		next := spared(now.Live)
+		if loaded > 0 {
+			const smallestHeap = 4 << 20 // Go applies the percentage to no less
+			next = max(next, int(100*t.Headroom/max(now.Live, smallestHeap)))
+		}
+		if max(next-percent, percent-next) >= 5 { // the world stops for it
 			percent = next
 			t.Spare(percent)
 		}
 		calm++
 		spare := now.Held - min(now.Held, now.Live)
-		if now.Allocated-before > max(quiet, spare/lasting) {
+		if loaded > 0 || now.Allocated-before > max(quiet, spare/lasting) {
 			calm = 0
 		}
 		before = now.Allocated

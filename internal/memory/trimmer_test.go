@@ -2,6 +2,7 @@ package memory_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,6 +44,25 @@ func TestMemoryIsReturnedWhenQuiet(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHeadroomEndsWithTheLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u, start := memory.Usage{Live: 8 << 20, Held: 40 << 20}, time.Now()
+		var percents []int
+		trimmer := memory.Trimmer{Headroom: 32 << 20, Return: func() { u.Held = u.Live }, Spare: func(p int) { percents = append(percents, p) }}
+		trimmer.Read = func() memory.Usage {
+			if time.Since(start) < 10*time.Second {
+				u.Allocated += 50 << 20
+			}
+			return u
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if trimmer.Run(ctx); !slices.Equal(percents, []int{400, 100}) || u.Held != u.Live {
+			t.Errorf("collected at %v %%, and holds %d bytes", percents, u.Held)
+		}
+	})
 }
 
 // TestOwnHeap reads real figures.

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/httpproxy"
+	"github.com/holt-project/holt/internal/memory"
 	"github.com/holt-project/holt/internal/routing"
 )
 
@@ -88,6 +89,7 @@ func serveSites(ctx context.Context, dir, listen, backend string) error {
 	if err != nil {
 		return err
 	}
+	go memory.ForProxy().Run(ctx) // as in the agent
 	context.AfterFunc(ctx, func() { l.Close() })
 	httpproxy.Accept(l, func(c net.Conn) { proxy.ServeConn(c, local) }, slog.Default())
 	return nil
