@@ -26,6 +26,7 @@ const (
 	// maxHeadBytes bounds the decoded heads of one connection's handlers. Compression lets few bytes stand for a large head.
 	maxHeadBytes = 2 << 20
 	refundAt     = 32 << 10
+	uploadGrace  = time.Second // after an early answer
 	// minLinger lets the client of a long idle connection read GOAWAY. A sleeping client never closes its side.
 	minLinger = 250 * time.Millisecond
 

@@ -39,18 +39,38 @@ type stream struct {
 
 	status     int
 	header     http.Header
+	answered   bool // the answer has ended before the request
 	headSent   bool
 	sendWindow int64
 }
 
 func (s *stream) run() {
 	defer s.conn.locked(func() {
+		if s.answered {
+			s.discardBody()
+		}
 		s.conn.handlers--
 		s.conn.headBytes -= s.headBytes
 		s.reset(http2.ErrCodeInternal)
 	})
 	if s.ctx.Err() == nil {
 		s.handler(s.ctx, s, &s.request)
+	}
+}
+
+// discardBody lets the client end its upload after an early answer. Some clients drop an answer that a reset follows at once.
+func (s *stream) discardBody() {
+	for deadline := time.Now().Add(uploadGrace); !s.closed; {
+		s.consumed(s.body.Len())
+		s.body = bytes.Buffer{}
+		switch {
+		case s.bodyEnded:
+			s.close()
+		case time.Until(deadline) <= 0:
+			s.reset(http2.ErrCodeNo)
+		default:
+			s.conn.waitUntil(&s.readable, deadline)
+		}
 	}
 }
 
@@ -114,13 +134,13 @@ func (s *stream) Read(p []byte) (int, error) {
 		s.owesContinue = false
 		s.writeFields(http.StatusContinue, nil, false)
 	}
-	for !s.closed && !s.bodyEnded && s.body.Len() == 0 {
+	for !s.closed && !s.answered && !s.bodyEnded && s.body.Len() == 0 {
 		if !s.readDeadline.IsZero() && time.Until(s.readDeadline) <= 0 {
 			return 0, os.ErrDeadlineExceeded
 		}
 		c.waitUntil(&s.readable, s.readDeadline)
 	}
-	if s.closed {
+	if s.closed || s.answered {
 		return 0, errStreamClosed
 	}
 	n, _ := s.body.Read(p)
@@ -253,7 +273,9 @@ func (s *stream) End(trailer http.Header) {
 		if s.bodyEnded {
 			s.close()
 		} else {
-			s.reset(http2.ErrCodeNo) // the client may stop its upload
+			s.answered, s.expected = true, -1 // the client may cut its upload short
+			s.cancel()
+			s.readable.Broadcast()
 		}
 	})
 }

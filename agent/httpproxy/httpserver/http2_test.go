@@ -184,6 +184,17 @@ func TestHTTP2Framing(t *testing.T) {
 	}
 }
 
+// curl drops an early answer, such as 413, if a reset follows at once. It ends its upload short of the stated length.
+func TestHTTP2ClientMayEndItsUploadAfterTheAnswer(t *testing.T) {
+	connect(t, func(t *testing.T, p *peer) {
+		go p.conn.Write(record(func(f *http2.Framer) { open(f, 1, "/slow", false, "content-length", "100") }))
+		time.AfterFunc(1500*time.Millisecond, func() { http2.NewFramer(p.conn, nil).WriteData(1, true, []byte("x")) })
+		if got, want := p.events(), "200, end, away NO_ERROR, 0 bytes"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
 func TestHTTP2Floods(t *testing.T) {
 	for name, send := range map[string]func(f *http2.Framer, id uint32){
 		"pings":        func(f *http2.Framer, _ uint32) { f.WritePing(false, [8]byte{}) },
