@@ -26,7 +26,9 @@ type Problem struct{ Reason, Message string }
 
 var (
 	// controllerDomains end the prefixes of annotations that are meant for an ingress controller.
-	controllerDomains = []string{"ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "haproxy-ingress.github.io", "konghq.com"}
+	controllerDomains = []string{"ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "haproxy-ingress.github.io", "konghq.com", "holt.dev"}
+	// readElsewhere are Holt's annotations that change no rule.
+	readElsewhere = []string{ShareAnnotation, "holt.dev/acme", "holt.dev/acme-retry", "holt.dev/certificates"}
 	// accessWords occur in the names of annotations that can restrict access.
 	accessWords = []string{"auth", "jwt", "whitelist", "allowlist", "allow-list", "blacklist", "deny", "source-range", "inbound-cidrs",
 		"snippet", "modsecurity", "owasp", "waf", "middlewares", "tls.options", "plugins"}
@@ -121,7 +123,7 @@ func (a *annotations) reportUnread() {
 		domain, name, _ := strings.Cut(key, "/")
 		has := func(word string) bool { return strings.Contains(strings.ToLower(name), word) }
 		switch value := strings.TrimSpace(a.values[key]); {
-		case name == "", slices.Contains(a.read, key), slices.Contains(needless, name):
+		case name == "", slices.Contains(a.read, key), slices.Contains(needless, name), slices.Contains(readElsewhere, key):
 		case !slices.ContainsFunc(controllerDomains, func(d string) bool { return strings.HasSuffix(domain, d) }):
 		case value != "" && value != "false" && slices.ContainsFunc(accessWords, has) && !slices.ContainsFunc(harmless, has):
 			a.refuse(key, "Holt does not understand it, so replace or remove it")

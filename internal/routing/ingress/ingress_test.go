@@ -20,8 +20,10 @@ func noCAs(string, string) string { return "" }
 func TestProblems(t *testing.T) {
 	for reason, cases := range map[string][]string{
 		"": {"proxy-body-size: 50M", "proxy-buffering: off", "cert-manager.io/cluster-issuer: x", "example.com/author: x", "auth-realm: x",
+			"holt.dev/acme: false", "holt.dev/certificates: {}", "holt.dev/share-hosts: *", "holt.dev/compress: true",
 			"auth-url: https://$host/oauth2/auth", "auth-url: https://login.example.com/?rd=$request_uri", "auth-url: http://check:8080/"},
 		AnnotationIgnored: {"proxy-body-size: m", "proxy-body-size: 99999999999g", "ssl-redirect: maybe", "limit-rps: 1", "enable-modsecurity: false",
+			"holt.dev/compres: true",
 			"auth-cache-key: x", "satisfy: any", "backend-protocol: FCGI", "mirror-target: http://a.other.svc", "holt.dev/request-headers: a b: c",
 			"traefik.ingress.kubernetes.io/router.entrypoints: web", "affinity: cookie; session-cookie-name: my session", "permanent-redirect: /a\nb"},
 		RoutesClosed: {"server-snippet: x", "enable-modsecurity: true", "auth-tls-match-cn: x", "whitelist-source-range: 10.0.0.0/8, office",
