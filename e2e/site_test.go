@@ -96,6 +96,10 @@ func TestSite(t *testing.T) {
 	awaitFree(second.Address)
 	kubectl(t, c, "delete", "ingress", "site")
 	awaitFree(first.Address)
+	out, _ := exec.CommandContext(within(t, bound), programs.Holt, "why", "ingress/site", "--probe=false", "--kubeconfig", c.Local.Kubeconfig()).CombinedOutput()
+	if !strings.Contains(string(out), `"site" not found`) {
+		t.Errorf("holt why says: %s", out)
+	}
 }
 
 // A server keeps the sockets of its agent as systemd does, so no connection is refused while the agent restarts.

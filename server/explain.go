@@ -63,4 +63,8 @@ func (h explainHandler) answer(r *http.Request) (int, any) {
 	return http.StatusOK, h.explain(v, o.Value)
 }
 
-func failure(err *apierrors.StatusError) (int, any) { return int(err.Status().Code), err.Status() }
+func failure(err *apierrors.StatusError) (int, any) {
+	status := err.Status()
+	status.APIVersion, status.Kind = "v1", "Status" // or clients show the JSON instead of its message
+	return int(status.Code), status
+}

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
@@ -128,9 +129,22 @@ func (e *Explanation) checkService(v fsm.View, key routing.EndpointsKey) {
 	}
 	if unready > 0 {
 		e.Add("endpoints", "no pod of the Service %s is ready: see kubectl describe pods -n %s", key.Service, key.Namespace)
+	} else if pod := podWithoutNode(v, service); pod != "" {
+		e.Add("endpoints", "the pods of the Service %s wait for a node: see holt why pod/%s -n %s", key.Service, pod, key.Namespace)
 	} else {
 		e.Add("endpoints", "the Service %s has no endpoints: start pods that match its selector and have its targetPort", key.Service)
 	}
+}
+
+// podWithoutNode returns the name of an unscheduled pod of the Service, or "".
+func podWithoutNode(v fsm.View, service *corev1.Service) string {
+	selector := labels.SelectorFromSet(service.Spec.Selector)
+	for o := range v.List("pods", service.Namespace) {
+		if pod := o.Value.(*corev1.Pod); pod.Spec.NodeName == "" && !selector.Empty() && selector.Matches(labels.Set(pod.Labels)) {
+			return pod.Name
+		}
+	}
+	return ""
 }
 
 func (e *Explanation) checkNodes(v fsm.View) {

@@ -129,6 +129,10 @@ func TestExplain(t *testing.T) {
 	c.Create(ingresstest.Certificate(t, "s", "g.example"))
 	expect("no endpoints", "is not for h.example")
 
+	ct.Edit(c, "a", func(s *corev1.Service) { s.Spec.Selector = meta.Labels })
+	c.Put(&corev1.Pod{ObjectMeta: meta})
+	expect("holt why pod/a -n default", "is not for h.example")
+
 	ct.Edit(c, "s", func(s *corev1.Secret) { s.Data = ingresstest.Certificate(t, "s", "h.example").Data })
 	c.Create(&discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: discoveryv1.AddressTypeIPv4, Ports: []discoveryv1.EndpointPort{{Port: ptr.To[int32](8080)}},
 		Endpoints: []discoveryv1.Endpoint{{Addresses: []string{"10.42.0.1"}, Conditions: discoveryv1.EndpointConditions{Ready: ptr.To(false)}}}})
