@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sort"
 	"strings"
 	"sync"
 	"testing"
@@ -116,7 +117,7 @@ func TestOnlyServingNodesGetTheSecretsOfSites(t *testing.T) {
 		for _, s := range feed.List[corev1.Secret](&objects, "secrets") {
 			got = append(got, s.Name)
 		}
-		if strings.Join(got, " ") != strings.Join(want, " ") {
+		if sort.Strings(got); strings.Join(got, " ") != strings.Join(want, " ") {
 			t.Fatalf("the node has the Secrets %v, want %v", got, want)
 		}
 		return b
