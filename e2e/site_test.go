@@ -167,10 +167,16 @@ func postOnLastingConnections(t *testing.T, url string) (stop func()) {
 		must(t, err)
 		post := func() bool {
 			resp, err := transport.RoundTrip(req.Clone(req.Context()))
+			if err == nil {
+				defer resp.Body.Close()
+				if _, err = io.Copy(io.Discard, resp.Body); resp.StatusCode >= http.StatusInternalServerError {
+					err = errors.New(resp.Status)
+				}
+			}
 			if err != nil {
 				t.Errorf("a request by %v was lost: %v", transport.Protocols, err)
 			}
-			return err == nil && resp.Body.Close() == nil
+			return err == nil
 		}
 		post()
 		wg.Go(func() {
