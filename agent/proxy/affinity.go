@@ -16,8 +16,8 @@ type affinity struct {
 }
 
 type choice struct {
-	backend netip.AddrPort
-	used    time.Time
+	Backend netip.AddrPort `json:"backend"`
+	Used    time.Time      `json:"used"`
 }
 
 // get returns the client's backend if it was used within ttl.
@@ -25,7 +25,7 @@ func (a *affinity) get(client netip.Addr, ttl time.Duration) (netip.AddrPort, bo
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c, ok := a.clients[client]
-	return c.backend, ok && time.Since(c.used) < ttl
+	return c.Backend, ok && time.Since(c.Used) < ttl
 }
 
 // put notes the client's backend. When there are too many clients it forgets the expired and, if these are few, others: an
@@ -38,7 +38,7 @@ func (a *affinity) put(client netip.Addr, backend netip.AddrPort, ttl time.Durat
 	}
 	if _, known := a.clients[client]; !known && len(a.clients) >= affinityMost {
 		for addr, c := range a.clients {
-			if time.Since(c.used) >= ttl {
+			if time.Since(c.Used) >= ttl {
 				delete(a.clients, addr)
 			}
 		}
@@ -49,5 +49,5 @@ func (a *affinity) put(client netip.Addr, backend netip.AddrPort, ttl time.Durat
 			delete(a.clients, addr)
 		}
 	}
-	a.clients[client] = choice{backend: backend, used: time.Now()}
+	a.clients[client] = choice{Backend: backend, Used: time.Now()}
 }

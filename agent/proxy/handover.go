@@ -20,9 +20,10 @@ type Handover struct {
 	Listeners []handedListener `json:"listeners"`
 	Conns     []handedConn     `json:"conns"`
 	// Clients have no backend yet, and none of their bytes has been read.
-	Clients  []handedClient  `json:"clients"`
-	Sessions []handedSession `json:"sessions"`
-	Queries  []handedQuery   `json:"queries"`
+	Clients    []handedClient   `json:"clients"`
+	Sessions   []handedSession  `json:"sessions"`
+	Queries    []handedQuery    `json:"queries"`
+	Affinities []handedAffinity `json:"affinities"`
 }
 
 type handedListener struct {
@@ -98,7 +99,8 @@ func (p *Proxy) HoldLocal() { p.holdsLocal.Store(true) }
 func (p *Proxy) Resume() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
-	p.inheritedStats = nil
+	adoptAffinities(p.services, p.inheritedAffinities)
+	p.inheritedStats, p.inheritedAffinities = nil, nil
 	p.resume()
 }
 
@@ -108,7 +110,7 @@ func (p *Proxy) stop() *Handover {
 	p.tasks.Wait()
 	p.updating.Lock()
 	defer p.updating.Unlock()
-	h := &Handover{Format: handoverFormat}
+	h := &Handover{Format: handoverFormat, Affinities: append(releaseAffinities(p.services), p.inheritedAffinities...)}
 	for _, l := range p.loops {
 		releaseLoop(l, h)
 	}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/fdstore"
 )
@@ -172,5 +174,20 @@ func TestAHandoverThatCannotBeReadResetsItsConnections(t *testing.T) {
 		if _, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%s: got %v, want a reset", data, err)
 		}
+	}
+}
+
+func TestAffinityOutlivesHandovers(t *testing.T) {
+	h, outside := oneHost(t, nil)
+	one, two := h.pod(t, "one"), h.pod(t, "two")
+	one.serveNames(t)
+	two.serveNames(t)
+	sticky := service(func(s *corev1.Service) { s.Spec.SessionAffinity = corev1.ServiceAffinityClientIP })
+	h.update(sticky, one)
+	for range 12 { // a proxy without the affinity chooses at random
+		wantAnswer(t, outside, nodePortAddr, one.saw("192.0.2.99"))
+		h.succeed(t, h.proxy.HandOver(), 1)
+		h.update(sticky, one, two)
+		h.proxy.Resume()
 	}
 }

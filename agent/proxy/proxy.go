@@ -130,15 +130,16 @@ type Proxy struct {
 	healthChecks *handlers
 	listeners    []destination
 
-	updating         sync.Mutex // guards what follows, and orders the changes of the table
-	topology         topology
-	services         map[types.NamespacedName]*service
-	reserved         map[netip.Addr]int
-	hostPorts, local []*route
-	hostPortStats    map[types.NamespacedName]*stats
-	inheritedStats   map[types.NamespacedName]*stats // nil after Resume
-	loops            []*loop
-	relays           []*udpRelay
+	updating            sync.Mutex // guards what follows, and orders the changes of the table
+	topology            topology
+	services            map[types.NamespacedName]*service
+	reserved            map[netip.Addr]int
+	hostPorts, local    []*route
+	hostPortStats       map[types.NamespacedName]*stats
+	inheritedStats      map[types.NamespacedName]*stats // nil after Resume
+	inheritedAffinities []handedAffinity                // likewise
+	loops               []*loop
+	relays              []*udpRelay
 }
 
 // Start opens the listeners. The caller ends the proxy with Close or HandOver.
@@ -159,6 +160,7 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 	}
 	p.tunnels.stats.name.Name = "(tunnel)"
 	p.inheritedStats = map[types.NamespacedName]*stats{p.tunnels.stats.name: &p.tunnels.stats}
+	p.inheritedAffinities = value(cfg.Inherited).Affinities
 	p.resume = sync.OnceFunc(func() { close(p.resumed) })
 	p.dialer.port.Store(rand.Uint32())
 	p.healthChecks = p.newHandlers(ctx, maxHealthChecks)
