@@ -43,12 +43,17 @@ func (c Config) Open(address string) (b *Bucket, key string, err error) {
 	if !ok || s3utils.CheckValidBucketName(name) != nil {
 		return nil, "", errors.New("an address in S3 is s3://BUCKET/NAME, with a valid name of a bucket")
 	}
-	base, err := url.Parse(cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL")))
+	if path := "/" + key + "/"; strings.Contains(path, "/../") || strings.Contains(path, "/./") { // proxies and some stores resolve them
+		return nil, "", errors.New("an address in S3 must not have the parts . and ..: name the folder directly")
+	}
+	base, err := url.Parse(cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")))
 	if err != nil || base.Scheme != "https" && base.Scheme != "http" || base.Host == "" || base.User != nil || strings.Trim(base.Path, "/") != "" {
 		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must name the store as https://HOST[:PORT]")
 	}
+	// A proxy may drop the default port from the host, which is signed.
+	base.Host = strings.TrimSuffix(base.Host, map[string]string{"http": ":80", "https": ":443"}[base.Scheme])
 	b = &Bucket{name: name, credentialsFile: c.CredentialsFile,
-		region: cmp.Or(c.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*base), "us-east-1"),
+		region: cmp.Or(c.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*base), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
 		base:   url.URL{Scheme: base.Scheme, Host: base.Host, Path: "/" + name + "/"}}
 	if c.VirtualHost {
 		b.base.Host, b.base.Path = name+"."+base.Host, "/"

@@ -71,6 +71,7 @@ func TestCredentials(t *testing.T) {
 
 func TestWrongEndpoints(t *testing.T) {
 	t.Setenv("AWS_ENDPOINT_URL", "")
+	t.Setenv("AWS_ENDPOINT_URL_S3", "")
 	t.Setenv("AWS_CA_BUNDLE", "")
 	c := s3test.New(t).Config
 	answering := func(code int, body string) string {

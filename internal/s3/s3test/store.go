@@ -70,6 +70,7 @@ func (s *Store) serve(w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusLengthRequired, "MissingContentLength")
 	case r.Method == http.MethodPut:
 		s.Put(key, string(body))
+		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sha256.Sum256(body)))
 	case r.Method == http.MethodDelete:
 		s.objects.Delete(key)
 		w.WriteHeader(http.StatusNoContent)

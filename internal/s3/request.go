@@ -1,0 +1,117 @@
+package s3
+
+import (
+	"context"
+	"crypto/md5"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+	"github.com/minio/minio-go/v7/pkg/signer"
+)
+
+const (
+	attempts = 4
+	// firstPause is the least pause before the second attempt. Later pauses double.
+	firstPause = 100 * time.Millisecond
+	// maxObject is S3's limit on one upload, in bytes.
+	maxObject = 5 << 30
+)
+
+type request struct {
+	method, key string
+	query       url.Values
+	body        payload
+}
+
+// payload is a body with its hashes. Each attempt has its own reader, because the transport may still hold the last one.
+type payload struct {
+	content     io.ReaderAt
+	size        int64
+	sha256, md5 []byte
+}
+
+func newPayload(content io.ReaderAt) (payload, error) {
+	signed, checksum := sha256.New(), md5.New() // buckets with Object Lock require the checksum
+	size, err := io.Copy(io.MultiWriter(signed, checksum), io.NewSectionReader(content, 0, maxObject+1))
+	if size > maxObject {
+		err = errors.New("the file is larger than the 5 GiB of one upload: copy it with your store's own tool")
+	}
+	return payload{content, size, signed.Sum(nil), checksum.Sum(nil)}, err
+}
+
+// transient is an error that another attempt may not have.
+type transient struct{ error }
+
+func (t transient) Unwrap() error { return t.error }
+
+// do passes a successful response to read, which owns its body. All requests are safe to repeat.
+func (b *Bucket) do(ctx context.Context, r request, read func(*http.Response) error) error {
+	for attempt, pause := 1, firstPause; ; attempt, pause = attempt+1, 2*pause {
+		resp, err := b.send(ctx, r)
+		if err == nil {
+			err = read(resp)
+		}
+		if err == nil {
+			return nil
+		}
+		if attempt == attempts || !errors.As(err, &transient{}) {
+			return fmt.Errorf("%s %s: %w", r.method, b.Address(r.key), err)
+		}
+		select {
+		case <-time.After(pause + rand.N(pause)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (b *Bucket) send(ctx context.Context, r request) (*http.Response, error) {
+	req, err := b.sign(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := b.client.Do(req)
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return nil, fmt.Errorf("%w: name the store's CA with --s3-ca-file", err)
+	case err != nil:
+		return nil, transient{fmt.Errorf("%w: check --s3-endpoint and the network", err)}
+	case resp.StatusCode >= http.StatusMultipleChoices:
+		return nil, readRefusal(resp, b.region)
+	}
+	return resp, nil
+}
+
+func (b *Bucket) sign(ctx context.Context, r request) (*http.Request, error) {
+	id, secret, token, err := credentials(b.credentialsFile)
+	if err != nil {
+		return nil, err
+	}
+	at := b.base
+	at.Path += r.key
+	at.RawPath, at.RawQuery = s3utils.EncodePath(at.Path), s3utils.QueryEncode(r.query)
+	req, err := http.NewRequestWithContext(ctx, r.method, at.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	hash := sha256.New().Sum(nil)
+	if p := r.body; p.size > 0 {
+		hash, req.ContentLength, req.Body = p.sha256, p.size, io.NopCloser(io.NewSectionReader(p.content, 0, p.size))
+		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(p.md5))
+	}
+	req.Header.Set("X-Amz-Content-Sha256", fmt.Sprintf("%x", hash))
+	req = signer.SignV4(*req, id, secret, token, b.region)
+	if req.Body != nil { // so that a refusal arrives instead of a broken pipe; unsigned, because proxies remove it
+		req.Header.Set("Expect", "100-continue")
+	}
+	return req, nil
+}
