@@ -5,11 +5,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
-// halfSuffix names what is being written, until it is whole.
-const halfSuffix = ".new"
+// HalfSuffix names what is being written, until it is whole.
+const HalfSuffix = ".new"
 
 // WriteFile replaces a file as a whole: after a crash or a power cut there is the old one or the new one. Only its owner
 // may read it. A file has one writer at a time; what a crash leaves half-written beside it, the next write replaces.
@@ -23,7 +24,7 @@ func WriteFile(path string, data []byte) error {
 // Put is WriteFile for what need not outlive the machine's power, and does not wait for the disk: this process may end at
 // any moment, and its readers and successors find the old file or the new one. After a power cut it may be torn.
 func Put(path string, data []byte) error {
-	half := path + halfSuffix
+	half := path + HalfSuffix
 	err := os.WriteFile(half, data, 0o600)
 	if err == nil {
 		err = os.Rename(half, path)
@@ -36,8 +37,9 @@ func Put(path string, data []byte) error {
 
 // Replace is WriteFile for what write writes. If write fails, the old file stays, and nothing of the new one.
 func Replace(path string, write func(io.Writer) error) error {
-	half := path + halfSuffix
-	f, err := os.OpenFile(half, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	half := path + HalfSuffix
+	_ = unix.Unlink(half) // an existing file may be a link, or readable by others; OpenFile fails if it stays
+	f, err := os.OpenFile(half, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
@@ -52,17 +54,6 @@ func Replace(path string, write func(io.Writer) error) error {
 		return errors.Join(err, os.Remove(half))
 	}
 	return Sync(filepath.Dir(path))
-}
-
-// RemoveHalves removes what crashes have left half-written in dir. Nobody may be writing there.
-func RemoveHalves(dir string) error {
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), halfSuffix) {
-			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
-		}
-	}
-	return err
 }
 
 // Sync makes what was renamed, made or removed in dir outlive a power cut.

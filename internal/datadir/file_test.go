@@ -64,17 +64,15 @@ func TestReplaceKeepsTheOldOneWhenWritingFails(t *testing.T) {
 	}
 }
 
-func TestRemoveHalves(t *testing.T) {
-	dir := t.TempDir()
-	for _, name := range []string{"f", "f.new", "g.new"} {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := datadir.RemoveHalves(dir); err != nil {
+func TestSecretsStayOutOfAnExistingHalf(t *testing.T) {
+	path, public := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "public")
+	if err := errors.Join(os.WriteFile(public, nil, 0o644), os.Symlink(public, path+".new"), datadir.WriteFile(path, []byte("secret"))); err != nil {
 		t.Fatal(err)
 	}
-	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 || entries[0].Name() != "f" {
-		t.Errorf("left are %v, %v", entries, err)
+	if got, err := os.ReadFile(public); err != nil || len(got) > 0 {
+		t.Errorf("the link's target has %q: %v", got, err)
+	}
+	if info, err := os.Lstat(path); err != nil || info.Mode() != 0o600 {
+		t.Errorf("want a private file, got %v, %v", info, err)
 	}
 }

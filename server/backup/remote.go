@@ -44,7 +44,11 @@ func Fetch(ctx context.Context, store s3.Config, source string, use func(path st
 			return err
 		}
 		defer body.Close()
-		if _, err := receive(io.LimitReader(body, maxFile), file); err != nil {
+		limited := &io.LimitedReader{R: body, N: maxFile}
+		if _, err = receive(limited, file); limited.N == 0 {
+			err = errBeyondRestore
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", source, err)
 		}
 		return use(file)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,22 +9,17 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/datadir"
 )
 
 const (
-	// namePrefix, a time and nameSuffix make the name of a scheduled file, so that names sort by age.
-	namePrefix = "holt-"
-	nameTime   = "20060102T150405Z"
-	nameSuffix = ".snapshot"
-
 	// retryPause is the pause after a failure, unless the interval is shorter.
 	retryPause = time.Minute
 	// spare is what a scheduled file leaves free on the disk, in bytes: the log is often on the same one, and a server
@@ -35,6 +31,8 @@ const (
 
 // ErrDiskFull says that a file was not written because it would have filled the disk.
 var ErrDiskFull = errors.New("too little space is left on the disk")
+
+var errBeyondRestore = fmt.Errorf("the backup is larger than the %d MiB that a restore takes: keep fewer or smaller objects", fsm.MaxStaged>>20)
 
 // Schedule writes a file at regular intervals, and removes the oldest beyond a number.
 type Schedule struct {
@@ -79,7 +77,7 @@ type Status struct {
 func (s *Schedule) Run(ctx context.Context) {
 	err := os.MkdirAll(s.Dir, 0o700)
 	if err == nil {
-		err = datadir.RemoveHalves(s.Dir)
+		err = s.removeHalves()
 	}
 	if err != nil {
 		s.Log.Error("the folder of the scheduled snapshots cannot be used", "error", err)
@@ -114,6 +112,18 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 }
 
+// removeHalves removes the scheduled files that a crash has left half-written.
+func (s *Schedule) removeHalves() error {
+	entries, err := os.ReadDir(s.Dir)
+	for _, e := range entries {
+		name, half := strings.CutSuffix(e.Name(), datadir.HalfSuffix)
+		if _, scheduled := timeOf(name); half && scheduled {
+			err = errors.Join(err, os.Remove(filepath.Join(s.Dir, e.Name())))
+		}
+	}
+	return err
+}
+
 // once writes a file and removes those that are too many. None is removed for one that was not written.
 func (s *Schedule) once(ctx context.Context) error {
 	saved, err := s.Saver.Begin(ctx, false)
@@ -123,7 +133,7 @@ func (s *Schedule) once(ctx context.Context) error {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return err
 	}
-	name := namePrefix + saved.Created.Format(nameTime) + nameSuffix
+	name := nameAt(saved.Created)
 	err = datadir.Replace(filepath.Join(s.Dir, name), func(w io.Writer) error {
 		return saved.Write(&sparing{ctx: ctx, w: w, free: s.free})
 	})
@@ -154,22 +164,14 @@ func (s *Schedule) names() ([]string, error) {
 			names = append(names, e.Name())
 		}
 	}
-	slices.Sort(names)
+	sortByAge(names)
 	return names, err
 }
 
-// timeOf returns when the file of that name was made. It is false for what is no scheduled file.
-func timeOf(name string) (time.Time, bool) {
-	rest, ok := strings.CutPrefix(name, namePrefix)
-	rest, ok2 := strings.CutSuffix(rest, nameSuffix)
-	t, err := time.Parse(nameTime, rest)
-	return t, ok && ok2 && err == nil
-}
-
-// newest returns when the newest file was made.
+// newest returns when the newest file was made. Files that are dated in the future do not count.
 func (s *Schedule) newest() time.Time {
 	names, err := s.names()
-	if err != nil || len(names) == 0 {
+	if err != nil || len(names) == 0 || names[len(names)-1] >= firstFutureName() {
 		return time.Time{}
 	}
 	t, _ := timeOf(names[len(names)-1])
@@ -230,6 +232,9 @@ func (s *Schedule) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := Status{Dir: s.Dir, Newest: s.newest(), Error: s.failed}
+	if info, err := os.Stat(filepath.Join(s.Dir, nameAt(st.Newest))); err == nil && info.Size() > fsm.MaxStaged {
+		st.Error = cmp.Or(st.Error, errBeyondRestore.Error())
+	}
 	if s.Uploader != nil {
 		st.S3 = s.Uploader.report()
 	}

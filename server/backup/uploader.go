@@ -66,6 +66,7 @@ func (u *Uploader) run(ctx context.Context, s *Schedule) {
 }
 
 // sync uploads the files that the store lacks, the newest first. It removes old files only after all uploads.
+// A damaged file is reported and left out.
 func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 	stored, err := u.names(ctx)
 	if err != nil {
@@ -75,26 +76,35 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 	if err != nil {
 		return err
 	}
-	local = local[max(0, len(local)-u.keep):]
-	for _, name := range slices.Backward(local) {
+	var current []string // the local files that the store has
+	var damaged error
+	for _, name := range slices.Backward(local[max(0, len(local)-u.keep):]) {
 		if !slices.Contains(stored, name) {
 			file := filepath.Join(s.Dir, name)
-			if err := upload(ctx, u.bucket, u.folder+name, file); err != nil {
-				if _, gone := os.Stat(file); errors.Is(gone, os.ErrNotExist) {
-					return nil // the schedule has replaced the file, and wakes the uploader
-				}
+			err := check(file, encryption.Ring{})
+			if err == nil {
+				err = upload(ctx, u.bucket, u.folder+name, file)
+			} else if !errors.Is(err, os.ErrNotExist) {
+				damaged = fmt.Errorf("%w: remove that file, and check the disk", err)
+				continue
+			}
+			if _, gone := os.Stat(file); err != nil && errors.Is(gone, os.ErrNotExist) {
+				return nil // the schedule has replaced the file, and wakes the uploader
+			} else if err != nil {
 				return err
 			}
 		}
-		u.noteStored(name)
+		if current = append(current, name); len(current) == 1 {
+			u.noteNewest(name)
+		}
 	}
-	older := slices.DeleteFunc(stored, func(name string) bool { return slices.Contains(local, name) })
-	for _, name := range older[:max(0, len(older)+len(local)-u.keep)] {
+	older := slices.DeleteFunc(stored, func(name string) bool { return slices.Contains(current, name) })
+	for _, name := range older[:max(0, len(older)+len(current)-u.keep)] {
 		if err := u.bucket.Delete(ctx, u.folder+name); err != nil {
 			return err
 		}
 	}
-	return nil
+	return damaged
 }
 
 // names returns the scheduled files in the folder, the oldest first.
@@ -106,16 +116,14 @@ func (u *Uploader) names(ctx context.Context) (names []string, err error) {
 			names = append(names, name)
 		}
 	}
-	slices.Sort(names)
+	sortByAge(names)
 	return slices.Compact(names), err
 }
 
-func (u *Uploader) noteStored(name string) {
+func (u *Uploader) noteNewest(name string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if made, _ := timeOf(name); made.After(u.status.Newest) {
-		u.status.Newest = made
-	}
+	u.status.Newest, _ = timeOf(name)
 }
 
 func (u *Uploader) report() *Status {
@@ -124,11 +132,7 @@ func (u *Uploader) report() *Status {
 	return new(u.status)
 }
 
-// upload verifies the checksum of a backup, and stores the file under key.
 func upload(ctx context.Context, bucket *s3.Bucket, key, file string) error {
-	if err := check(file, encryption.Ring{}); err != nil {
-		return err
-	}
 	f, err := os.Open(file)
 	if err != nil {
 		return err
