@@ -141,12 +141,24 @@ func (r *rollout) restartAll(ctx context.Context, servers, nodes []*member) erro
 		}
 		delete(pending, next.name)
 	}
+	return r.restartNodes(ctx, nodes)
+}
+
+// restartNodes checks the first upgraded node before each restart, because a binary may fail only after its trial.
+func (r *rollout) restartNodes(ctx context.Context, nodes []*member) error {
 	var failed atomic.Bool
-	return forEach(nodes, r.Parallel, func(m *member) error {
-		if failed.Load() {
-			return nil
+	var canary atomic.Pointer[member]
+	return forEach(nodes, r.Parallel, func(m *member) (err error) {
+		if first := canary.Load(); first != nil && !failed.Load() {
+			if err = r.retry(ctx, patience, func() error { return r.refresh(ctx, new(*first)) }); err != nil {
+				err = fmt.Errorf("%s has failed since its upgrade, see its log: %w", first, err)
+			}
 		}
-		err := r.restart(ctx, m)
+		if err == nil && !failed.Load() {
+			if err = r.restart(ctx, m); err == nil {
+				canary.CompareAndSwap(nil, m)
+			}
+		}
 		failed.CompareAndSwap(false, err != nil)
 		return err
 	})

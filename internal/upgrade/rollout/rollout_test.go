@@ -25,7 +25,7 @@ import (
 
 // cluster has the servers a, b and c, and the nodes x, y and z. Its strings name the member with that property.
 type cluster struct {
-	leader, down, released, full, broken string
+	leader, down, released, full, broken, failsLater string
 
 	mu           sync.Mutex
 	members      map[string]*upgrade.Status
@@ -81,6 +81,9 @@ func (c *cluster) beginTrial(name string) {
 		if m.Failure = "it crashed"; name != c.broken && m.Staged == "for "+m.Arch {
 			m.Running = m.Staged
 		}
+		if earlier := c.members[c.failsLater]; earlier != nil && earlier != m && earlier.Running != "old" {
+			earlier.Ready = false
+		}
 		m.Trial, m.Staged, c.trials = false, "", c.trials-1
 	})
 }
@@ -111,6 +114,7 @@ func TestOrderAndRefusals(t *testing.T) {
 		{func(c *cluster, _ *Options) { c.full = "z" }, "", "node z: make room"},
 		{func(c *cluster, _ *Options) { c.broken = "b" }, "b", "server b went back to v1, because it crashed"},
 		{func(c *cluster, _ *Options) { c.broken = "x" }, "bc>ax", "node x went back"},
+		{func(c *cluster, _ *Options) { c.failsLater = "x" }, "bc>axy", "node x is not ready"},
 		{func(c *cluster, _ *Options) { c.members["x"].Child, c.members["y"].OptedOut = true, true }, "bc>az", "node y: skipped"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
