@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
@@ -46,11 +47,22 @@ func unpack(files fs.FS, cache string) (string, error) {
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}
+	removeOthers(cache, filepath.Base(dir))
 	defer os.Remove(program + ".new")
 	if err := decompress(files, name, program+".new"); err != nil {
 		return "", err
 	}
 	return program, os.Rename(program+".new", program)
+}
+
+// removeOthers removes the programs of other versions. A program of the last day stays, as another holt may be starting it.
+func removeOthers(cache, own string) {
+	entries, _ := os.ReadDir(cache) // a failure here costs only disk space
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && e.Name() != own && strings.HasPrefix(e.Name(), "kubectl.") && time.Since(info.ModTime()) > 24*time.Hour {
+			_ = os.RemoveAll(filepath.Join(cache, e.Name()))
+		}
+	}
 }
 
 func decompress(files fs.FS, name, target string) error {

@@ -1,12 +1,15 @@
 package kubectl
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -39,5 +42,18 @@ func TestUnpackLeavesAWholeProgramOrNothing(t *testing.T) {
 	}
 	if _, err := unpack(fstest.MapFS{"kubectl.2.zst": torn}, cache); err == nil {
 		t.Error("the cache stood in for another version")
+	}
+}
+
+func TestUnpackRemovesOldVersions(t *testing.T) {
+	cache, long := t.TempDir(), time.Now().Add(-48*time.Hour)
+	for name, made := range map[string]time.Time{"kubectl.old": long, "discovery": long, "kubectl.recent": time.Now()} {
+		if dir := filepath.Join(cache, name); errors.Join(os.Mkdir(dir, 0o700), os.Chtimes(dir, made, made)) != nil {
+			t.Fatal("cannot make", dir)
+		}
+	}
+	_, err := unpack(fstest.MapFS{"kubectl.new.zst": {}}, cache)
+	if left, _ := fs.Glob(os.DirFS(cache), "*"); err != nil || strings.Join(left, " ") != "discovery kubectl.new kubectl.recent" {
+		t.Errorf("left are %v: %v", left, err)
 	}
 }
