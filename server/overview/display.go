@@ -29,7 +29,7 @@ func Fetch(ctx context.Context, c *client.Client) (*Report, error) {
 	case apierrors.IsNotFound(err):
 		return nil, errors.New("the server is too old for holt status: upgrade it, or use holt member list")
 	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err):
-		return nil, fmt.Errorf("holt status needs the kubeconfig of an administrator: %w", err)
+		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("no server gives a report; run systemctl status holt@server on the servers:\n%w", err)
 	}

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,6 +15,8 @@ const (
 	// A node is short of a resource if pods request fullPercent of it.
 	fullPercent = 90
 	maxVersions = 5
+	// otherVersion counts the nodes that tell no version, and the versions beyond maxVersions.
+	otherVersion = "other"
 )
 
 var (
@@ -43,9 +46,9 @@ func checkNodes(r *Report, in Input) {
 	r.Requested, r.NodeVersions = map[string]int{}, map[string]int{}
 	var allRequested, allAllocatable amounts
 	for n := range list[*corev1.Node](in.View, "nodes") {
-		version := oneLine(strings.TrimPrefix(n.Status.NodeInfo.ContainerRuntimeVersion, "holt://"), 40)
+		version := oneLine(strings.TrimPrefix(n.Status.NodeInfo.ContainerRuntimeVersion, "holt://"), 80)
 		if version == "" || r.NodeVersions[version] == 0 && len(r.NodeVersions) >= maxVersions {
-			version = "other"
+			version = otherVersion
 		}
 		r.NodeVersions[version]++
 
@@ -77,6 +80,11 @@ func checkNodes(r *Report, in Input) {
 	}
 	for i, name := range resources {
 		r.Requested[string(name)] = percent(allRequested[i], allAllocatable[i])
+	}
+	ofServers, others := serverVersions(in.Servers), maps.Clone(r.NodeVersions)
+	maps.DeleteFunc(others, func(version string, _ int) bool { return version == otherVersion || ofServers[version] > 0 })
+	if len(ofServers) == 1 && len(others) > 0 {
+		r.add(Warning, "", "cluster", "some nodes run another version than the servers: "+tally(others), upgradeCommand)
 	}
 	if r.Nodes.Total == 0 {
 		r.add(Warning, "", "cluster", "has no node, so no pod can run", "holt agent --help")

@@ -141,6 +141,11 @@ func TestProblemsOfObjects(t *testing.T) {
 		{"warning daemonset/d: 1/2 ready", `daemonsets.apps d status: {desiredNumberScheduled: 2, numberReady: 1}`},
 		{"error statefulset/s: 0/1 ready", `statefulsets.apps s status: {}`},
 		{"error job/j: has failed: too often", `jobs.batch j ` + hasFailed},
+		{"error job/j: has started no pod", `jobs.batch j metadata: {creationTimestamp: "2029-12-31T23:00:00Z"}`},
+		{"warning pod/p: its deletion is 60m overdue: finalizers [a.b/c]", `pods p metadata: {deletionTimestamp: "2029-12-31T23:00:00Z", finalizers: [a.b/c]}`},
+		{"warning namespace/old: its deletion is 60m overdue $", `namespaces old metadata: {deletionTimestamp: "2029-12-31T23:00:00Z"}`},
+		{"warning cluster: some nodes run another version than the servers: v0 (1) $ holt upgrade",
+			`nodes n2 status: {nodeInfo: {containerRuntimeVersion: "holt://v0"}, ` + isReady + `}`},
 		{"error service/s: waits for an address: taken", `services s spec: {type: LoadBalancer}, status: {conditions: [{type: LoadBalancerReady, status: "False", message: taken}]}`},
 		{"error ingress/web: no class serves it", `ingresses.networking.k8s.io web spec: {ingressClassName: gone}`},
 		{"error ingress/web: no node serves it $ holt why ingress/web -n default", site},
@@ -156,6 +161,7 @@ func TestProblemsOfObjects(t *testing.T) {
 func TestWhatIsNoProblem(t *testing.T) {
 	wantProblems(t, input(cluster(t, `pods done status: {phase: Succeeded}`, `deployments.apps off spec: {replicas: 0}`,
 		`statefulsets.apps s spec: {updateStrategy: {rollingUpdate: {partition: 1}}}, status: {replicas: 1, readyReplicas: 1}`,
+		`jobs.batch paused spec: {suspend: true}`, `jobs.batch busy status: {active: 1}`, `pods p metadata: {deletionTimestamp: "2029-12-31T23:59:00Z"}`,
 		`cronjobs.batch c status: {lastSuccessfulTime: "2029-02-01T00:00:00Z"}`, `jobs.batch j `+ownedBy("CronJob", "c")+hasFailed,
 		site+", "+hasAddress, `services web spec: {type: LoadBalancer, ports: [{port: 80}]}, `+hasAddress,
 		`endpointslices.discovery.k8s.io e metadata: {labels: {kubernetes.io/service-name: web}}, endpoints: [{}]`)))
@@ -205,7 +211,7 @@ func TestManyProblemsFitOnAScreen(t *testing.T) {
 	r := Build(input(c))
 	data, err := json.Marshal(r)
 	must(t, err)
-	if text := r.Text(false); strings.Count(text, "\n") > 24 || !strings.Contains(text, "ingress/web") || !strings.Contains(text, "and 2995 more") || len(data) > 10<<10 {
+	if text := r.Text(false); strings.Count(text, "\n") > 24 || !strings.Contains(text, "ingress/web") || !strings.Contains(text, "and 2996 more") || len(data) > 10<<10 {
 		t.Errorf("%d bytes of JSON, and the text:\n%s", len(data), text)
 	}
 }

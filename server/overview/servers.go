@@ -10,6 +10,8 @@ import (
 // maxLag is more entries than a healthy follower is behind under load.
 const maxLag = 1000
 
+const upgradeCommand = "holt upgrade --to FILE"
+
 // Server is one member of the Raft group.
 type Server struct {
 	Name  string `json:"name"`
@@ -58,7 +60,7 @@ func checkServers(r *Report, in Input) {
 		}
 	}
 	if versions := serverVersions(in.Servers); len(versions) > 1 {
-		r.add(Warning, "", "cluster", "the servers run different versions: "+tally(versions), "systemctl restart holt@server   # after installing, on each old server")
+		r.add(Warning, "", "cluster", "the servers run different versions: "+tally(versions), upgradeCommand)
 	}
 }
 

@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -68,6 +69,9 @@ func checkWorkloads(r *Report, in Input) {
 }
 
 func checkJob(r *Report, v fsm.View, job *batchv1.Job, c cause) {
+	if startsNoPod(job, r.Time) {
+		c = cause{"has started no pod; a quota or admission may refuse its pods", "kubectl describe job/" + job.Name, true}
+	}
 	for _, condition := range job.Status.Conditions {
 		if condition.Type == batchv1.JobFailed && condition.Status == corev1.ConditionTrue {
 			if succeededSince(v, job) {
@@ -79,6 +83,13 @@ func checkJob(r *Report, v fsm.View, job *batchv1.Job, c cause) {
 	if r.Workloads.add(!c.stuck); c.stuck {
 		r.add(Error, job.Namespace, "job/"+job.Name, c.reason, c.command)
 	}
+}
+
+func startsNoPod(job *batchv1.Job, now time.Time) bool {
+	s := job.Status
+	wanted := !ptr.Deref(job.Spec.Suspend, false) && ptr.Deref(job.Spec.Parallelism, 1) > 0
+	counting := s.UncountedTerminatedPods != nil && len(s.UncountedTerminatedPods.Succeeded)+len(s.UncountedTerminatedPods.Failed) > 0
+	return wanted && !counting && s.Active+s.Succeeded+s.Failed == 0 && now.Sub(ptr.Deref(s.StartTime, job.CreationTimestamp).Time) > time.Minute
 }
 
 // succeededSince reports whether the Job's CronJob has had a later success. A CronJob keeps its last failed Job.

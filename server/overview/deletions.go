@@ -1,0 +1,28 @@
+package overview
+
+import (
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
+)
+
+// slowDeletion is how long an object may outlast its grace period.
+const slowDeletion = 5 * time.Minute
+
+// checkDeletions reports objects that stay Terminating. The other checks skip them.
+func checkDeletions(r *Report, in Input) {
+	for _, kind := range []string{"namespace", "pod", "persistentvolumeclaim"} {
+		for o := range in.View.List(kind+"s", "") {
+			due := o.Value.GetDeletionTimestamp()
+			if due == nil || in.Now.Sub(due.Time) < slowDeletion {
+				continue
+			}
+			object, reason := kind+"/"+o.Name, "its deletion is "+duration.HumanDuration(in.Now.Sub(due.Time))+" overdue"
+			if finalizers := o.Value.GetFinalizers(); len(finalizers) > 0 {
+				reason += fmt.Sprint(": finalizers ", finalizers)
+			}
+			r.add(Warning, o.Namespace, object, reason, "kubectl describe "+object)
+		}
+	}
+}
