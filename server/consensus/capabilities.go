@@ -48,3 +48,14 @@ func (c *Capabilities) reads(leader *Capabilities) error {
 	}
 	return nil
 }
+
+// readBy fails with ErrIncompatible unless all members read the formats that c writes.
+func (c *Capabilities) readBy(members []Observed) error {
+	for _, m := range members {
+		if m.Health.capabilities().reads(c) != nil {
+			return fmt.Errorf("%w: it writes log format %d and snapshot format %d, and server %s is not known to read both",
+				ErrIncompatible, c.Log.Newest, c.Snapshot.Newest, m.Name)
+		}
+	}
+	return nil
+}

@@ -41,3 +41,16 @@ func TestSilentServerIsTheRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestNewFormatWaitsForAllMembers(t *testing.T) {
+	next := &Capabilities{Log: fsm.Format{Oldest: 1, Newest: 3}, Snapshot: released.Snapshot}
+	upgraded := Observed{Health: &Health{Capabilities: next}}
+	if err := next.readBy([]Observed{upgraded, upgraded}); err != nil {
+		t.Error(err)
+	}
+	for name, health := range map[string]*Health{"silent": nil, "released": {}} {
+		if err := next.readBy([]Observed{upgraded, {Health: health}}); !errors.Is(err, ErrIncompatible) {
+			t.Errorf("beside a %s member: %v", name, err)
+		}
+	}
+}

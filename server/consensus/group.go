@@ -2,7 +2,7 @@ package consensus
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -42,17 +42,11 @@ func (g *Group) Removable(ctx context.Context, name string) error {
 }
 
 // CheckReplacement fails with ErrIncompatible unless a build with these capabilities can take this server's place, and
-// this build can take the place back.
+// every member reads the formats that it writes. An upgrade may leave members out, and this server may have to go back.
 func (g *Group) CheckReplacement(c *Capabilities) error {
+	members := g.Observe(g.members.life.ctx)
 	defer g.members.changing.take()()
-	if err := g.gate.admit(c); err != nil {
-		return err
-	}
-	if g.members.capabilities.reads(c) != nil {
-		return fmt.Errorf("%w: it writes log format %d and snapshot format %d, and this server does not read both",
-			ErrIncompatible, c.Log.Newest, c.Snapshot.Newest)
-	}
-	return nil
+	return errors.Join(g.gate.admit(c), c.readBy(members))
 }
 
 // Remove takes the server out of the cluster, even if that costs the majority: see Removable. Only the leader can do
