@@ -97,3 +97,13 @@ func TestNetworkIsReadAndNotChanged(t *testing.T) {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
 }
+
+func TestMalformedAddressesFail(t *testing.T) {
+	for key, value := range map[string]string{"cluster-cidr": "10.42.0.0", "service-cidr": "10.43.0.0/16,x", "bind": "eth0", "node-ip": "192.0.2.1/24"} {
+		c := &checker{machine: testMachine(""), server: true, files: fstest.MapFS{}}
+		c.machine.Server.Settings[key] = value
+		if configuration(c); c.findings[0].Level != Failure || !strings.Contains(c.findings[0].Message, key) {
+			t.Errorf("%s: got %+v", key, c.findings)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/cli/machine"
 )
 
 func configuration(c *checker) {
@@ -20,6 +22,8 @@ func configuration(c *checker) {
 		if r.Err != nil {
 			c.add(Failure, r.Err.Error(), "correct it; holt "+r.Name+" --help lists the settings")
 		}
+		wellFormed(c, r, netip.ParsePrefix, "a range such as 10.42.0.0/16", "cluster-cidr", "service-cidr")
+		wellFormed(c, r, netip.ParseAddr, "an IP address of this machine", "bind", "node-ip")
 	}
 	if err := image.CheckRegistries(c.machine.Agent.Settings["registries"]); c.agent && err != nil {
 		c.add(Failure, err.Error(), "correct the file of registries; see docs/images.md")
@@ -27,6 +31,15 @@ func configuration(c *checker) {
 	name := cmp.Or(c.machine.Agent.Settings["name"], c.machine.Server.Settings["name"], strings.ToLower(c.read("/proc/sys/kernel/hostname")))
 	if len(validation.IsDNS1123Subdomain(name)) > 0 || strings.HasPrefix(name, "localhost") {
 		c.add(Warning, fmt.Sprintf("the name %q is not valid or not unique", name), "give --name with lower-case letters, digits and hyphens")
+	}
+}
+
+// wellFormed checks settings that the flags take as text.
+func wellFormed[T any](c *checker, r machine.Role, parse func(string) (T, error), want string, keys ...string) {
+	for _, key := range keys {
+		if list := r.Settings[key]; list != "" && len(parseList(list, parse)) <= strings.Count(list, ",") {
+			c.add(Failure, fmt.Sprintf("the %s's %s %q is not valid", r.Name, key, list), "give "+want)
+		}
 	}
 }
 
