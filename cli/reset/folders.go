@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/kernel"
+	"github.com/holt-project/holt/internal/pki"
 )
 
 // What Holt makes in its folders, in the order of removal. A pattern covers all below its matches, and their halves
@@ -26,6 +28,29 @@ var (
 )
 
 const volumePattern = "volumes/pvc-*"
+
+// checkDataFolder fails if the folder belongs to the other role, or to a process that the reset would not stop.
+func checkDataFolder(r machine.Role) error {
+	if _, cert, err := r.Identity(); err == nil && slices.Contains(cert.Subject.Organization, pki.ServersGroup) != (r.Name == machine.Server) {
+		return fmt.Errorf("%s belongs to %s: correct --%s-data-dir", r.Path(""), cert.Subject.CommonName, r.Name)
+	}
+	if r.PID == 0 && tryLock(r) != nil && len(machine.PIDs(r.Name)) == 0 {
+		return fmt.Errorf("%s is in use or read-only, and no %s runs in this network namespace: check --%[2]s-data-dir", r.Path(""), r.Name)
+	}
+	return nil
+}
+
+// tryLock fails if a process keeps the data folder, such as a host of a local cluster.
+func tryLock(r machine.Role) error {
+	if !isFile(r.Path("lock")) {
+		return nil
+	}
+	release, err := datadir.Lock(r.Path(""), r.Name)
+	if err == nil {
+		release()
+	}
+	return err
+}
 
 func planFolders(p *plan, m machine.Machine, claims map[string]string) error {
 	var err error
@@ -59,6 +84,7 @@ func planFolder(p *plan, title, dir string, content []string, claims map[string]
 	if dir == "" {
 		return nil
 	}
+	_, noLink := os.Readlink(filepath.Clean(dir))
 	dir, err := filepath.EvalSymlinks(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -66,7 +92,7 @@ func planFolder(p *plan, title, dir string, content []string, claims map[string]
 	if err != nil {
 		return err
 	}
-	f := folder{dir, content}
+	f := folder{dir: dir, content: content, linked: noLink == nil}
 	found, err := f.survey()
 	if err != nil {
 		return err
@@ -77,7 +103,7 @@ func planFolder(p *plan, title, dir string, content []string, claims map[string]
 	for _, mount := range found.mounts {
 		p.keep("%s: another program has mounted it", mount)
 	}
-	if len(found.own) == 0 && len(found.foreign) > 0 {
+	if len(found.own) == 0 && (len(found.foreign) > 0 || f.linked) {
 		return nil
 	}
 	var tops, volumes []string

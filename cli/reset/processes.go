@@ -18,7 +18,6 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/shutdown"
 	"github.com/holt-project/holt/cli/machine"
-	"github.com/holt-project/holt/internal/datadir"
 )
 
 // stopTimeout is how long processes may take to end, as in the unit.
@@ -84,21 +83,7 @@ func stop(ctx context.Context, r machine.Role) error {
 	if err != nil {
 		return err
 	}
-	return awaitUnlocked(ctx, r)
-}
-
-// awaitUnlocked fails if a process keeps the data folder, such as a host of a local cluster.
-func awaitUnlocked(ctx context.Context, r machine.Role) error {
-	if !machine.Exists(r.Path("lock")) {
-		return nil
-	}
-	return retry(ctx, 10*time.Second, func(context.Context) error {
-		release, err := datadir.Lock(r.Path(""), r.Name)
-		if err == nil {
-			release()
-		}
-		return err
-	})
+	return retry(ctx, 10*time.Second, func(context.Context) error { return tryLock(r) })
 }
 
 // planPods adds the end of all containers and shims. Other cgroups below the agent's root stay.

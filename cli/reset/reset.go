@@ -53,7 +53,7 @@ func (p *plan) refuse(format string, args ...any) {
 
 // Run resets the machine.
 func Run(ctx context.Context, m machine.Machine, o Options) error {
-	if err := errors.Join(m.Server.Err, m.Agent.Err); err != nil {
+	if err := errors.Join(m.Server.Err, m.Agent.Err, checkDataFolder(m.Server), checkDataFolder(m.Agent)); err != nil {
 		return fmt.Errorf("nothing is removed, because Holt's folders are not certain: %w", err)
 	}
 	if m.Agent.Present && (m.Agent.Settings["run-dir"] == "" || m.Agent.Settings["cgroup-root"] == "") {

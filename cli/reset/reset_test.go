@@ -7,12 +7,15 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/kernel"
 	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/pki"
 )
 
 func must(t *testing.T, err error) {
@@ -105,5 +108,37 @@ func TestOnlyRecordedFilesGo(t *testing.T) {
 	must(t, removePaths(paths))
 	if got := shell(t, dir, "find ."); got != ".\n./bin\n./bin/kubectl\n" {
 		t.Errorf("left:\n%s", got)
+	}
+}
+
+func TestALinkedDataFolderStaysUsable(t *testing.T) {
+	dir := t.TempDir()
+	shell(t, dir, "mkdir -p disk/raft; touch disk/lock; ln -s disk link")
+	for steps := 1; steps >= 0; steps-- {
+		var p plan
+		must(t, planFolder(&p, "", dir+"/link", serverContent, nil))
+		must(t, p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
+		if got := shell(t, dir, "find . | sort"); got != ".\n./disk\n./link\n" || len(p.steps) != steps {
+			t.Fatalf("left after %d steps:\n%s", len(p.steps), got)
+		}
+	}
+}
+
+func TestMistakenFoldersAreRefused(t *testing.T) {
+	ns, ofAgent, inUse := nstest.New(t), t.TempDir(), t.TempDir()
+	authority, err := pki.NewAuthority(time.Now())
+	must(t, err)
+	pair, err := authority.Issue(pki.Subject{User: "system:node:n1"}, time.Now())
+	must(t, err)
+	must(t, pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.Save(ofAgent+"/tls"))
+	release, err := datadir.Lock(inUse, machine.Server)
+	must(t, err)
+	defer release()
+	for dir, want := range map[string]string{ofAgent: "belongs to system:node:n1", inUse: "is in use"} {
+		m := machine.Machine{Server: machine.Role{Name: machine.Server, Present: true, Settings: map[string]string{"data-dir": dir}}}
+		err := ns.Do(func() error { return Run(t.Context(), m, Options{DryRun: true, Force: true, Out: io.Discard}) })
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
 	}
 }

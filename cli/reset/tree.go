@@ -16,6 +16,7 @@ import (
 type folder struct {
 	dir     string
 	content []string
+	linked  bool // a link leads to dir, and would dangle without it
 }
 
 // survey sorts a folder's entries. Mounts are absolute paths, and the others are relative to the folder.
@@ -91,7 +92,9 @@ func (f folder) remove() error {
 			_ = unix.Rmdir(filepath.Join(f.dir, dir)) // fails unless it is empty
 		}
 	}
-	_ = unix.Rmdir(f.dir) // fails if it has foreign content, or is a disk
+	if !f.linked {
+		_ = unix.Rmdir(f.dir) // fails if it has foreign content, or is a disk
+	}
 	return nil
 }
 
