@@ -63,6 +63,10 @@ func (a *applier) apply(ctx context.Context, raw []byte) Object {
 	}
 	if k.Namespaced {
 		o.Namespace = cmp.Or(u.GetNamespace(), a.request.Namespace, metav1.NamespaceDefault)
+		if a.request.EnforceNamespace && o.Namespace != a.request.Namespace {
+			o.Reason = "its namespace differs from --namespace: leave the flag out"
+			return o
+		}
 	}
 	u.SetNamespace(o.Namespace)
 	if o.Name == "" || strings.ContainsAny(o.Namespace+o.Name, "/%") {

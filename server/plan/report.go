@@ -15,6 +15,8 @@ type Request struct {
 	// Objects are applied in order. Namespace is for objects that name no namespace.
 	Objects   []json.RawMessage `json:"objects"`
 	Namespace string            `json:"namespace"`
+	// EnforceNamespace refuses objects of other namespaces, as kubectl does after --namespace.
+	EnforceNamespace bool `json:"enforceNamespace,omitempty"`
 	// ServerSide and ForceConflicts are the flags of kubectl apply.
 	ServerSide     bool `json:"serverSide,omitempty"`
 	ForceConflicts bool `json:"forceConflicts,omitempty"`
