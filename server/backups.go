@@ -28,13 +28,14 @@ type backups struct {
 }
 
 // clusterIdentity selects the objects that a restore keeps. Without them nodes could neither find nor trust the
-// servers, and revoked tokens and removed servers would be valid again.
+// servers, and revoked tokens, revoked certificates and removed servers would be valid again.
 var clusterIdentity = []fsm.Selection{
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-cluster"},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-front-proxy"},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-keyring"},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-service-account-keys"},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-token-", Prefix: true},
+	{Resource: "secrets", Namespace: membership.Namespace, Name: auth.RevokedPrefix, Prefix: true},
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: "holt-removed-", Prefix: true},
 	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},
 	{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService},

@@ -9,12 +9,19 @@ import (
 	"testing"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
+	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/oidc/oidctest"
+	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/membership"
 )
 
@@ -101,5 +108,71 @@ func TestRevokedTokenAdmitsNobody(t *testing.T) {
 	}
 	if left, err := membership.ListTokens(t.Context(), admin); err != nil || len(left) != 1 || left[0].Role != pki.RoleServer {
 		t.Errorf("left are %v, %v", left, err)
+	}
+}
+
+func joinAgent(t *testing.T, c server.Config, name string) (pki.Identity, error) {
+	token, err := pki.ParseToken(readToken(t, c, "agent-token"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, _, err := join.Join(t.Context(), api(t, c).Servers(), token, name, c.Bind.String())
+	return id, err
+}
+
+func TestRevokedNodeStaysOut(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := config(t, "s1")
+	run(t, c)
+	admin, file := api(t, c), filepath.Join(t.TempDir(), "backup")
+	id, err := joinAgent(t, c, "stolen")
+	must(err)
+	tls, err := id.ClientTLS()
+	must(err)
+	node, err := client.New(admin.Servers(), tls, "test")
+	must(err)
+	defer node.Close()
+	csr, _, err := pki.NewRequest()
+	must(err)
+	renew := client.Request{Method: http.MethodPost, Path: join.PathRenew, Body: csr}
+	must(node.Do(t.Context(), renew, nil))
+	_, err = backup.NewClient(admin).Save(t.Context(), file, false, false)
+	must(err)
+
+	for _, user := range []string{"system:node:stolen", "system:node:stolen", auth.AdminUser} {
+		must(membership.RevokeCertificates(t.Context(), admin, user))
+	}
+	_, err = backup.NewClient(admin).Restore(t.Context(), file, encryption.Ring{})
+	must(err)
+	for _, r := range []client.Request{renew, {Method: http.MethodGet, Path: "/api/v1/services"}} {
+		if err := node.Do(t.Context(), r, nil); !apierrors.IsUnauthorized(err) {
+			t.Errorf("%s: %v", r.Path, err)
+		}
+	}
+	if _, err := joinAgent(t, c, "stolen"); !strings.Contains(fmt.Sprint(err), "revoked") {
+		t.Errorf("joining under the name: %v", err)
+	}
+	key := auth.RevocationKey("system:node:stolen")
+	must(admin.Delete(t.Context(), corev1.SchemeGroupVersion.WithResource(key.Resource), key.Namespace, key.Name, metav1.DeleteOptions{}))
+	must(node.Do(t.Context(), renew, nil))
+}
+
+func TestAgentGetsNoNameOfTheAPI(t *testing.T) {
+	c := config(t, "s1")
+	c.TLSSANs = []string{"api.test"}
+	run(t, c)
+	for name, want := range map[string]bool{"api.test": false, "worker.test": true} {
+		id, err := joinAgent(t, c, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cert, err := pki.ParseCertificate(id.CertPEM); err != nil || (cert.VerifyHostname(name) == nil) != want {
+			t.Errorf("the certificate is valid for %s: %t, %v", name, !want, err)
+		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 // overviewTimeout bounds each wait for other servers.
 const overviewTimeout = 2 * time.Second
 
-// overviewHandler serves the report of holt status. The API admits only administrators to it.
+// overviewHandler serves the report of holt status. The API admits only users that may list all resources.
 func overviewHandler(s *server) http.Handler {
 	sites, peers, mux := siteSources(s), transport(s.client.Clone()), http.NewServeMux()
 	mux.HandleFunc("GET "+overview.Path, func(w http.ResponseWriter, r *http.Request) {

@@ -263,6 +263,7 @@ func (s *server) handler() (http.Handler, error) {
 	}
 	joins := membership.NewHandler(state{s.store, s.raft}, answering, s.serverURLs, s.cfg.Bind, s.cfg.serviceAddress(KubernetesAddress),
 		s.cfg.agreed(), s.keys.Ring, s.cfg.Log)
+	joins.VirtualIP, joins.TLSSANs = s.cfg.VirtualIP, s.cfg.TLSSANs
 	extra := map[string]http.Handler{
 		join.PathCA:      http.HandlerFunc(joins.CA),
 		join.PathJoin:    http.HandlerFunc(joins.Join),
@@ -284,7 +285,7 @@ func (s *server) handler() (http.Handler, error) {
 	maps.Copy(answers, reviews(review.NewDesk(authz, roles, time.Now)))
 	handler, err := api.New(api.Config{
 		Kinds: s.kinds, Store: storage.New(s.store, timed{replicated{s.raft}, s.observability.metrics}, 0), Leadership: s.raft,
-		Auth: auth.Requests{Tokens: bearers}, Authz: authz, NeedsCredentials: needsCredentials(s.oidc),
+		Auth: auth.Requests{Tokens: bearers, View: s.store.View}, Authz: authz, NeedsCredentials: needsCredentials(s.oidc),
 		Discovery: discovery.New(s.kinds, s.aggregation.catalog), OpenAPI: docs, Aggregator: s.aggregation.servers,
 		Streams:   map[string]func(http.ResponseWriter, *http.Request, auth.User){feed.Path: siteStream(s.sites), plan.Path: planHandler(s, authz).Serve},
 		Extra:     extra,

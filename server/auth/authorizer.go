@@ -35,6 +35,11 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, "" // the feed is empty for a node that serves no sites
 	case !a.ResourceRequest && a.Path == "/holt/v1/plan" && a.Verb == "post":
 		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), "" // each object of a plan is authorized
+	case !a.ResourceRequest && a.Path == "/holt/v1/overview" && a.Verb == "get": // the report quotes objects of many kinds
+		if allowed, _ = z.Authorize(ctx, Attributes{User: a.User, ResourceRequest: true, Verb: "list", Group: "*", Resource: "*"}); !allowed {
+			reason = "holt status needs the right to list all resources, as in the role cluster-admin"
+		}
+		return allowed, reason
 	case !a.ResourceRequest && strings.HasPrefix(a.Path, ownPaths):
 		return false, "only administrators and servers may"
 	case a.User.Name == Anonymous, a.User.In(UnauthenticatedGroup): // no rule opens anything to who has no identity

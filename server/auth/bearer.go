@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"net/http"
 	"strings"
+
+	"github.com/holt-project/holt/fsm"
 )
 
 // Tokens tells whose a bearer token is. An error refuses it.
@@ -16,11 +18,17 @@ type Tokens interface {
 type Requests struct {
 	Certificates Certificates
 	Tokens       Tokens
+	// View, unless nil, has the revoked names.
+	View func() fsm.View
 }
 
-// Authenticate returns the user, the anonymous one for a request that carries neither, or an error for a bad token.
+// Authenticate returns the user, the anonymous one for a request that carries neither, or an error for a bad token or a
+// revoked certificate. Servers and administrators cannot be revoked, because they have the CA's key.
 func (a Requests) Authenticate(r *http.Request) (User, error) {
 	user, err := a.Certificates.Authenticate(r)
+	if a.View != nil && user.Name != Anonymous && !user.Privileged() && Revoked(a.View(), user.Name) {
+		return User{}, errRevoked
+	}
 	token, ok := bearer(r.Header.Get("Authorization"))
 	if offered := takeWebSocketToken(r.Header); !ok && offered != "" {
 		token, ok = offered, true

@@ -10,6 +10,8 @@ import (
 const (
 	// AdminGroup may do everything.
 	AdminGroup = "system:masters"
+	// AdminUser is the name in admin.kubeconfig.
+	AdminUser = "admin"
 	// NodesGroup holds the agents, whose user names are NodePrefix and the node's name.
 	NodesGroup = "system:nodes"
 	NodePrefix = "system:node:"

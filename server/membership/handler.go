@@ -36,6 +36,11 @@ type State interface {
 
 // Handler answers the requests of nodes that want to join.
 type Handler struct {
+	// VirtualIP and TLSSANs lead clients to the API. kubectl trusts any certificate of the CA for them, so an agent gets
+	// neither the virtual IP nor the DNS names.
+	VirtualIP netip.Addr
+	TLSSANs   []string
+
 	state State
 	// alive reports whether a node of the role and name lives already. It may ask that node.
 	alive func(ctx context.Context, role, name string) bool
@@ -54,7 +59,8 @@ type Handler struct {
 // NewHandler makes a handler of the server at address self. serviceIP is the address of the Service default/kubernetes.
 func NewHandler(state State, alive func(ctx context.Context, role, name string) bool, servers func() []string, self, serviceIP netip.Addr,
 	cluster join.Cluster, ring func() encryption.Ring, log *slog.Logger) *Handler {
-	return &Handler{state, alive, servers, ServerSubject("", netip.Addr{}, serviceIP), cluster, ring, self.IsLoopback(), log}
+	return &Handler{state: state, alive: alive, servers: servers, serverNames: ServerSubject("", netip.Addr{}, serviceIP), cluster: cluster,
+		ring: ring, local: self.IsLoopback(), log: log}
 }
 
 // ServerSubject is the subject of a server's certificate.
@@ -129,6 +135,9 @@ func (h *Handler) grant(ctx context.Context, req join.Request) (join.Grant, erro
 	if err != nil {
 		return g, err
 	}
+	if auth.Revoked(v, subject.User) {
+		return g, refusal{http.StatusForbidden, fmt.Sprintf("the name %s is revoked: choose another with --name", req.Name)}
+	}
 	cluster, err := LoadCluster(v)
 	if err != nil {
 		return g, err
@@ -177,6 +186,9 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 	if err != nil || !h.reachable(address) {
 		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not an address that other nodes can reach", req.Address)}
 	}
+	if address == h.VirtualIP {
+		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%s is the virtual IP: give the machine's own address in --node-ip or --bind", address)}
+	}
 	if primary := dualstack.Family(h.cluster.ClusterCIDR.Addr()); dualstack.Family(address) != primary {
 		return pki.Subject{}, refusal{http.StatusBadRequest,
 			fmt.Sprintf("the cluster's nodes reach each other by %s: give such an address first in --node-ip or --bind, not %s", primary, address)}
@@ -193,7 +205,11 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 		s.IPs = append(append([]net.IP(nil), s.IPs...), address.AsSlice())
 		return s, nil
 	case pki.RoleAgent:
-		return AgentSubject(req.Name, address), nil
+		s := AgentSubject(req.Name, address)
+		if slices.Contains(h.TLSSANs, req.Name) { // servers reach an agent by its address
+			s.DNS = nil
+		}
+		return s, nil
 	}
 	return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not a role", req.Role)}
 }

@@ -1,0 +1,32 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/auth"
+)
+
+// RevokeCertificates makes the servers refuse all certificates of a user name. It may be repeated.
+func RevokeCertificates(ctx context.Context, c *client.Client, user string) error {
+	key := auth.RevocationKey(user)
+	err := c.Create(ctx, secrets, &corev1.Secret{Type: "holt.dev/revoked",
+		ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name, Annotations: map[string]string{"holt.dev/user": user}}})
+	if apierrors.IsAlreadyExists(err) {
+		return nil
+	}
+	return err
+}
+
+// CheckNotRevoked fails if c can see that a new certificate of the user name would be refused.
+func CheckNotRevoked(ctx context.Context, c *client.Client, user string) error {
+	if key := auth.RevocationKey(user); c.Get(ctx, secrets, key.Namespace, key.Name, &corev1.Secret{}) == nil {
+		return fmt.Errorf("the certificates of the name %q are revoked: choose another name", user)
+	}
+	return nil
+}
