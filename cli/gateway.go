@@ -3,7 +3,6 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/gatewayapi"
 )
 
@@ -18,7 +17,7 @@ A new cluster has them already. Objects that exist stay as they are. Afterwards 
 without custom resources.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			c, err := connect(cmd.Context(), kubeconfig)
 			if err != nil {
 				return err
 			}

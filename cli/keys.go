@@ -44,7 +44,7 @@ func keysCommand(use, short string, run func(*cobra.Command, *client.Client, []s
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(strings.Count(use, " ")),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			c, err := connect(cmd.Context(), kubeconfig)
 			if err != nil {
 				return err
 			}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/server/membership"
 )
 
 func newKubeconfig() *cobra.Command {
@@ -22,8 +22,7 @@ func newKubeconfig() *cobra.Command {
 		Short: "Make a kubeconfig for a user",
 		Long: `Make a kubeconfig for a user. The key is made on this machine, and the cluster signs its certificate.
 
-The user has the rights that roles give to the name and the groups. A certificate cannot be revoked: remove
-its role bindings instead, and keep --ttl short.`,
+The user has the rights that roles give to the name and the groups. holt revoke ends all certificates of a name.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := user.Validate(); err != nil {
@@ -35,11 +34,14 @@ its role bindings instead, and keep --ttl short.`,
 			if _, err := os.Lstat(file); err == nil {
 				return fmt.Errorf("--file %s exists: remove it, or choose another name", file)
 			}
-			c, err := client.FromKubeconfig(admin, "holt/"+version)
+			c, err := connect(cmd.Context(), admin)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
+			if err := membership.CheckNotRevoked(cmd.Context(), c, user.Name); err != nil {
+				return err
+			}
 			id, err := user.Issue(cmd.Context(), c)
 			if err != nil {
 				return err

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -31,13 +30,13 @@ func addKubectl(root *cobra.Command) {
 
 func newKubectl(name, short string, prefix ...string) *cobra.Command {
 	return &cobra.Command{
-		Use: name, Short: short, GroupID: "kubectl", DisableFlagParsing: true,
+		Use: name, Short: short, Long: short + ". Its own help is: holt " + name + " --help", GroupID: "kubectl", DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {
-			return kubectl.Exec(slices.Concat(prefix, args), defaultKubeconfig())
+			return kubectl.Exec(slices.Concat(prefix, args), adminKubeconfig)
 		},
 		// kubectl answers the shell itself. The first argument is cobra's request, with or without descriptions.
 		ValidArgsFunction: func(_ *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-			cobra.CompErrorln(kubectl.Exec(slices.Concat(os.Args[1:2], prefix, args, []string{word}), defaultKubeconfig()).Error())
+			cobra.CompErrorln(kubectl.Exec(slices.Concat(os.Args[1:2], prefix, args, []string{word}), adminKubeconfig).Error())
 			return nil, cobra.ShellCompDirectiveError
 		},
 	}
@@ -45,5 +44,5 @@ func newKubectl(name, short string, prefix ...string) *cobra.Command {
 
 // runAsKubectl serves a link named kubectl. Under that name the user's own kubeconfig comes first, as with any kubectl.
 func runAsKubectl(args []string) error {
-	return kubectl.Exec(args, filepath.Join("/", os.Getenv("HOME"), ".kube/config"), defaultKubeconfig())
+	return kubectl.Exec(args, ownKubeconfig(), adminKubeconfig)
 }

@@ -28,16 +28,6 @@ func newMember() *cobra.Command {
 	return cmd
 }
 
-// withClient calls do with a client of the cluster that the kubeconfig names.
-func withClient(ctx context.Context, kubeconfig string, do func(context.Context, *client.Client) error) error {
-	c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	return do(ctx, c)
-}
-
 func newMemberList(kubeconfig *string) *cobra.Command {
 	var output string
 	cmd := &cobra.Command{

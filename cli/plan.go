@@ -6,12 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	clientcmdv1 "k8s.io/client-go/tools/clientcmd/api/v1"
-	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
@@ -42,12 +39,12 @@ It fails if something would be refused, or a new pod would get no node.`,
 			if req.Objects, err = manifests.Read(files, recursive, cmd.InOrStdin(), plan.MaxRequest); err != nil {
 				return err
 			}
-			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			c, ofContext, err := connectAll(cmd.Context(), kubeconfig)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			req.Namespace = cmp.Or(req.Namespace, contextNamespace(kubeconfig))
+			req.Namespace, req.EnforceNamespace = cmp.Or(req.Namespace, ofContext), req.Namespace != ""
 			var report plan.Report
 			switch err = c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: req}, &report); {
 			case apierrors.IsNotFound(err):
@@ -76,17 +73,4 @@ It fails if something would be refused, or a new pod would get no node.`,
 	f.BoolVar(&req.ForceConflicts, "force-conflicts", false, "take fields from other managers, with --server-side")
 	f.StringVarP(&output, "output", "o", "", "json")
 	return cmd
-}
-
-// contextNamespace returns the namespace of the kubeconfig's current context, which may be empty.
-func contextNamespace(path string) string {
-	var config clientcmdv1.Config
-	if data, err := os.ReadFile(path); err == nil && yaml.Unmarshal(data, &config) == nil {
-		for _, c := range config.Contexts {
-			if c.Name == config.CurrentContext {
-				return c.Context.Namespace
-			}
-		}
-	}
-	return ""
 }

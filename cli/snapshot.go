@@ -44,17 +44,8 @@ func oneFile(cmd *cobra.Command, args []string) error {
 }
 
 // visit calls do with a client of the kubeconfig's cluster.
-func visit(kubeconfig string, do func(*backup.Client) error) error {
-	c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	return do(backup.NewClient(c))
-}
-
-func kubeconfigFlag(cmd *cobra.Command, kubeconfig *string) {
-	cmd.Flags().StringVar(kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+func visit(ctx context.Context, kubeconfig string, do func(*backup.Client) error) error {
+	return withClient(ctx, kubeconfig, func(_ context.Context, c *client.Client) error { return do(backup.NewClient(c)) })
 }
 
 func newSnapshotSave() *cobra.Command {
@@ -71,7 +62,7 @@ cluster's key ring; keep the ring too (holt keys export), elsewhere, or the file
 With --plain it is not sealed: the file shows all Secrets.`,
 		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return visit(kubeconfig, func(v *backup.Client) error {
+			return visit(cmd.Context(), kubeconfig, func(v *backup.Client) error {
 				h, err := v.SaveTo(cmd.Context(), store, args[0], plain, force)
 				if err != nil {
 					return err
@@ -151,7 +142,7 @@ func readRing(path string) (ring encryption.Ring, err error) {
 		err = json.Unmarshal(data, &ring)
 	}
 	if err != nil {
-		return ring, fmt.Errorf("--keyring %s: %w", path, err)
+		return ring, fmt.Errorf("--keyring %s: %w; it takes the output of holt keys export", path, err)
 	}
 	return ring, nil
 }
@@ -202,7 +193,7 @@ to the server over TLS; the ring itself is not sent.`,
 			if err != nil {
 				return err
 			}
-			return visit(kubeconfig, func(v *backup.Client) error {
+			return visit(cmd.Context(), kubeconfig, func(v *backup.Client) error {
 				var a backup.Answer
 				err := backup.Fetch(cmd.Context(), store, args[0], func(path string) (err error) {
 					a, err = v.Restore(cmd.Context(), path, ring)
@@ -235,7 +226,7 @@ func newSnapshotList() *cobra.Command {
 			if len(args) == 1 {
 				return printBucket(cmd, store, args[0])
 			}
-			return visit(kubeconfig, func(v *backup.Client) error { return printEntries(cmd.Context(), cmd.OutOrStdout(), v) })
+			return visit(cmd.Context(), kubeconfig, func(v *backup.Client) error { return printEntries(cmd.Context(), cmd.OutOrStdout(), v) })
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)

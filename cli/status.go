@@ -9,8 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/server/overview"
 )
 
@@ -29,12 +27,12 @@ Each problem has its reason and a command that helps. Any server of the kubeconf
 				return fmt.Errorf("-o %s is not known; use -o json, or leave it out for text", output)
 			}
 			d.Out, d.Err, d.JSON, d.Terminal = cmd.OutOrStdout(), cmd.ErrOrStderr(), output == "json", isTerminal(cmd.OutOrStdout())
-			return withClient(cmd.Context(), file, func(ctx context.Context, c *client.Client) error {
-				if content, err := os.ReadFile(file); err == nil {
-					c.SetServers(append(c.Servers(), kubeconfig.OtherServers(content)...))
-				}
-				return d.Run(ctx, func(ctx context.Context) (*overview.Report, error) { return overview.Fetch(ctx, c) })
-			})
+			c, _, err := connectAll(cmd.Context(), file)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			return d.Run(cmd.Context(), func(ctx context.Context) (*overview.Report, error) { return overview.Fetch(ctx, c) })
 		},
 	}
 	kubeconfigFlag(cmd, &file)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"text/tabwriter"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/membership"
 )
 
@@ -49,7 +47,7 @@ The token admits nodes of its role until it expires, or until holt token revoke.
 			if ttl < 0 {
 				return fmt.Errorf("--ttl %s: it must not be negative; 0 is for ever", ttl)
 			}
-			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			c, err := connect(cmd.Context(), kubeconfig)
 			if err != nil {
 				return err
 			}
@@ -67,13 +65,6 @@ The token admits nodes of its role until it expires, or until holt token revoke.
 	f.DurationVar(&ttl, "ttl", 24*time.Hour, "how long the token is valid; 0 for ever")
 	f.StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
 	return cmd
-}
-
-func defaultKubeconfig() string {
-	if path := os.Getenv("KUBECONFIG"); path != "" {
-		return path
-	}
-	return server.DefaultDataDir + "/admin.kubeconfig"
 }
 
 func createToken(ctx context.Context, c *client.Client, role string, ttl time.Duration) (pki.Token, error) {
@@ -104,7 +95,7 @@ func newTokenList() *cobra.Command {
 			if output != "" && output != "json" {
 				return fmt.Errorf("--output %q: it is json, or left out", output)
 			}
-			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			c, err := connect(cmd.Context(), kubeconfig)
 			if err != nil {
 				return err
 			}
@@ -137,7 +128,7 @@ func newTokenRevoke() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "revoke ID|TOKEN", Short: "Revoke a join token; machines that have joined with it stay", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			c, err := connect(cmd.Context(), kubeconfig)
 			if err != nil {
 				return err
 			}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/internal/upgrade/rollout"
 	"github.com/holt-project/holt/server"
@@ -41,9 +39,12 @@ stops. Run the command again to resume.`,
 			if o.Binaries, err = rollout.ReadBinaries(files); err != nil {
 				return err
 			}
-			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
-				return rollout.Run(ctx, c, o, cmd.OutOrStdout())
-			})
+			c, _, err := connectAll(cmd.Context(), kubeconfig)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			return rollout.Run(cmd.Context(), c, o, cmd.OutOrStdout())
 		},
 	}
 	f := cmd.Flags()

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"text/tabwriter"
 
@@ -33,14 +35,16 @@ The command needs the right to get the object.`,
 			if kind != "pod" && kind != "ingress" || name == "" || strings.Contains(name, "/") {
 				return fmt.Errorf("%q is not pod/NAME or ingress/NAME", args[0])
 			}
-			c, err := client.FromKubeconfig(kubeconfig, "holt/"+version)
+			c, ofContext, err := connectAll(cmd.Context(), kubeconfig)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
+			namespace = cmp.Or(namespace, ofContext)
+			object := url.PathEscape(namespace) + "/" + url.PathEscape(name)
 			if kind == "ingress" {
 				var e ingress.Explanation
-				if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: api.PathWhyIngress + namespace + "/" + name}, &e); err != nil {
+				if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: api.PathWhyIngress + object}, &e); err != nil {
 					return err
 				}
 				if probe {
@@ -49,14 +53,14 @@ The command needs the right to get the object.`,
 				return printSite(cmd.OutOrStdout(), namespace, name, e)
 			}
 			var e scheduler.Explanation
-			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: api.PathWhy + namespace + "/" + name}, &e); err != nil {
+			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: api.PathWhy + object}, &e); err != nil {
 				return err
 			}
 			return printExplanation(cmd.OutOrStdout(), e)
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)
-	cmd.Flags().StringVarP(&namespace, "namespace", "n", "default", "the object's namespace")
+	cmd.Flags().StringVarP(&namespace, "namespace", "n", "", "the object's namespace (default: that of the context)")
 	cmd.Flags().BoolVar(&probe, "probe", true, "look up the hosts of an Ingress, and connect to its nodes, from this machine")
 	return cmd
 }

@@ -22,6 +22,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/server"
 )
 
@@ -81,7 +82,7 @@ func run(t *testing.T, c server.Config) (stop func()) {
 
 func api(t *testing.T, c server.Config) *client.Client {
 	t.Helper()
-	cl, err := client.FromKubeconfig(filepath.Join(c.DataDir, "admin.kubeconfig"), "test")
+	cl, err := kubeconfig.Connect(t.Context(), filepath.Join(c.DataDir, "admin.kubeconfig"), "test")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 func addCluster(ctx context.Context, b *bundle, o Options) {
-	c, admin, err := o.Machine.Connect(o.Kubeconfig)
+	c, admin, err := o.Machine.Connect(ctx, o.Kubeconfig)
 	if err != nil {
 		b.miss("cluster", err)
 		return

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
 )
@@ -74,5 +75,5 @@ func startServer(ctx context.Context, c server.Config) (*client.Client, error) {
 	if err := <-started; err != nil {
 		return nil, err
 	}
-	return client.FromKubeconfig(filepath.Join(c.DataDir, "admin.kubeconfig"), "holt-drill")
+	return kubeconfig.Connect(ctx, filepath.Join(c.DataDir, "admin.kubeconfig"), "holt-drill")
 }

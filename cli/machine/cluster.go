@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"context"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
@@ -45,17 +46,17 @@ func (m Machine) Grant() join.Grant {
 
 // Connect returns a client of all known servers. It takes the given kubeconfig, or the server's, or the agent's
 // certificate. admin is false for the agent's certificate.
-func (m Machine) Connect(file string) (c *client.Client, admin bool, err error) {
+func (m Machine) Connect(ctx context.Context, file string) (c *client.Client, admin bool, err error) {
 	if own := m.Server.Path("admin.kubeconfig"); file == "" && Exists(own) {
 		file = own
 	}
 	if file != "" {
-		if c, err = client.FromKubeconfig(file, userAgent); err != nil {
+		current, err := kubeconfig.Load(file)
+		if err != nil {
 			return nil, false, err
 		}
-		content, _ := os.ReadFile(file) // the current context is enough
-		c.SetServers(append(c.Servers(), kubeconfig.OtherServers(content)...))
-		return c, true, nil
+		c, err = current.ConnectAll(ctx, userAgent)
+		return c, true, err
 	}
 	id, _, err := m.Agent.Identity()
 	if err != nil {

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
@@ -48,6 +50,8 @@ func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*c
 	case errors.Is(err, errOtherCluster):
 		c.close()
 		return nil, err
+	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err):
+		p.refuse("the cluster refuses the credentials (%v): give a server's admin.kubeconfig with --kubeconfig", err)
 	case err != nil && hasState:
 		p.refuse("the cluster cannot be asked (%v), so this server may have the last copy of the state: start the servers", err)
 	case err != nil:
@@ -62,7 +66,7 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 	if !hasState && !hasNode {
 		return nil
 	}
-	if c.api, c.admin, err = m.Connect(o.Kubeconfig); err != nil {
+	if c.api, c.admin, err = m.Connect(ctx, o.Kubeconfig); err != nil {
 		return err
 	}
 	last := false

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptrace"
 	"slices"
@@ -23,11 +24,22 @@ const maxResponse = 256 << 20
 
 // Client talks to the servers of one cluster.
 type Client struct {
+	// Login may be nil. It must be set before the first request.
+	Login Login
+
 	mu      sync.RWMutex
 	servers []string // base URLs; guarded by mu, replaced and never changed
 	current string   // the server that is asked first: one of servers; guarded by mu
 	http    *http.Client
 	agent   string
+}
+
+// Login supplies the credentials that travel in headers.
+type Login interface {
+	// Header returns a new header with the credentials.
+	Header(ctx context.Context) (http.Header, error)
+	// Refused is called after the answer 401.
+	Refused()
 }
 
 // New makes a client of servers, given as base URLs such as https://192.0.2.1:6443.
@@ -154,12 +166,22 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	header := http.Header{}
+	if c.Login != nil {
+		if header, err = c.Login.Header(ctx); err != nil {
+			return nil, err
+		}
+	}
 	var errs error
 	servers := c.order()
 	for i, server := range servers {
-		resp, sent, err := c.sendTo(ctx, server, r, body)
+		resp, sent, err := c.sendTo(ctx, server, r, header, body)
 		if err == nil {
 			return resp, nil
+		}
+		if c.Login != nil && apierrors.IsUnauthorized(err) {
+			c.Login.Refused()
+			return nil, fmt.Errorf("%w: the kubeconfig's credentials are expired, revoked or wrong; log in again", err)
 		}
 		var status apierrors.APIStatus
 		if errors.As(err, &status) && !unavailable(status) {
@@ -185,7 +207,7 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 func unavailable(s apierrors.APIStatus) bool { return s.Status().Code == http.StatusServiceUnavailable }
 
 // sendTo asks one server. sent is false if it certainly has not been reached: there was no connection to it.
-func (c *Client) sendTo(ctx context.Context, server string, r Request, open func() (io.Reader, error)) (resp *http.Response, sent bool, err error) {
+func (c *Client) sendTo(ctx context.Context, server string, r Request, header http.Header, open func() (io.Reader, error)) (resp *http.Response, sent bool, err error) {
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		// The transport looks for another connection only if the server has told that it did nothing with the request.
 		GetConn: func(string) { sent = false },
@@ -203,6 +225,7 @@ func (c *Client) sendTo(ctx context.Context, server string, r Request, open func
 	if err != nil {
 		return nil, false, err
 	}
+	maps.Copy(req.Header, header)
 	req.Header.Set("User-Agent", c.agent)
 	req.Header.Set("Accept", "application/json")
 	if r.Body != nil {

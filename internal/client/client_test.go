@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -239,32 +238,6 @@ func TestPath(t *testing.T) {
 		if got != want {
 			t.Errorf("%s, not %s", got, want)
 		}
-	}
-}
-
-func TestKubeconfig(t *testing.T) {
-	c := newCluster(t)
-	s := c.serve(t, func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintf(w, `{"user":%q}`, r.TLS.VerifiedChains[0][0].Subject.CommonName)
-	})
-	path := filepath.Join(t.TempDir(), "new", "config")
-	if err := c.user.SaveKubeconfig(path, s.URL, `odd: "name"`); err != nil {
-		t.Fatal(err)
-	}
-	cl, err := client.FromKubeconfig(path, "test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	var who struct{ User string }
-	if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: "/"}, &who); err != nil || who.User != "u" {
-		t.Errorf("%+v, %v", who, err)
-	}
-	if err := c.user.SaveKubeconfig(path, "http://plain", "u"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := client.FromKubeconfig(path, "test"); err == nil || !strings.Contains(err.Error(), "https") {
-		t.Errorf("a server without TLS: %v", err)
 	}
 }
 

@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/membership"
+)
+
+func newRevoke() *cobra.Command {
+	var kubeconfig string
+	cmd := &cobra.Command{
+		Use:   "revoke node/NAME | user/NAME",
+		Short: "Refuse all certificates of a node or a user",
+		Long: `Refuse all certificates of a node or a user.
+
+Later certificates with the name are refused too, so the next machine or kubeconfig needs another name.
+Open watches and streams go on. Servers of release c7fcd8f ignore a revocation. For a join token, use holt token revoke.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			kind, user, _ := strings.Cut(args[0], "/")
+			note := ""
+			switch {
+			case kind == "node" && len(validation.IsDNS1123Subdomain(user)) == 0:
+				user, note = auth.NodePrefix+user, "To end the tokens of its pods, run: kubectl delete node "+user+"\n"
+			case kind != "user" || user == "":
+				return errors.New("the argument is not node/NAME or user/NAME; for a join token, use holt token revoke")
+			case strings.HasPrefix(user, "system:"):
+				return fmt.Errorf("%q is a name of the cluster, and cannot be revoked as a user: see SECURITY.md", user)
+			case user == auth.AdminUser:
+				note = "A server's admin.kubeconfig stays valid: see SECURITY.md.\n"
+			}
+			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+				if err := membership.RevokeCertificates(ctx, c, user); err != nil {
+					return err
+				}
+				key := auth.RevocationKey(user)
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "The certificates of %s are revoked.\n%sTo undo it, run: kubectl delete secret -n %s %s\n",
+					args[0], note, key.Namespace, key.Name)
+				return err
+			})
+		},
+	}
+	kubeconfigFlag(cmd, &kubeconfig)
+	return cmd
+}

@@ -1,0 +1,65 @@
+package kubeconfig
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strings"
+
+	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+// Connect returns a client of only the server that the kubeconfig's current context names.
+func Connect(ctx context.Context, paths, userAgent string) (*client.Client, error) {
+	c, err := Load(paths)
+	if err != nil {
+		return nil, err
+	}
+	c.servers = c.servers[:1]
+	return c.ConnectAll(ctx, userAgent)
+}
+
+// ConnectAll returns a client that falls back on the kubeconfig's other servers with the same CA.
+func (c *Context) ConnectAll(ctx context.Context, userAgent string) (*client.Client, error) {
+	l := &login{cluster: c.cluster, user: c.user}
+	config, err := trust(c.cluster)
+	if err == nil {
+		_, err = l.Header(ctx) // now, because a login in a browser outlasts the timeout of a request
+	}
+	if err != nil {
+		return nil, fmt.Errorf("kubeconfig %s: %w", c.paths, err)
+	}
+	config.GetClientCertificate = l.certificate
+	api, err := client.New(c.servers, config, userAgent)
+	if err == nil {
+		api.Login = l
+	}
+	return api, err
+}
+
+// trust accepts only a server of the cluster. Without a CA it takes this machine's CAs, for a proxy with a public name.
+func trust(c v1.Cluster) (*tls.Config, error) {
+	switch {
+	case !strings.HasPrefix(c.Server, "https://"):
+		return nil, errors.New("the server of its current context must begin with https://")
+	case c.InsecureSkipTLSVerify:
+		return nil, errors.New("holt always verifies the server: replace insecure-skip-tls-verify with certificate-authority")
+	case c.ProxyURL != "":
+		return nil, errors.New("holt does not use proxy-url: forward a port to a server instead")
+	}
+	config := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: c.TLSServerName}
+	authority, err := inlineOrFile(c.CertificateAuthorityData, c.CertificateAuthority)
+	if err != nil || len(authority) == 0 && c.CertificateAuthority == "" {
+		return config, err
+	}
+	config.RootCAs, config.VerifyConnection = x509.NewCertPool(), pki.OnlyServers
+	if !config.RootCAs.AppendCertsFromPEM(authority) {
+		return nil, errors.New("its certificate-authority has no certificate in PEM")
+	}
+	return config, nil
+}

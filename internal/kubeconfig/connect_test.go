@@ -1,0 +1,155 @@
+package kubeconfig
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/internal/pki"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fixture is a folder with credentials, and a server that echoes the credentials. It refuses the token "stale1".
+type fixture struct {
+	t        *testing.T
+	dir, url string
+	ann      pki.Identity
+}
+
+func newFixture(t *testing.T, serverGroup string) fixture {
+	long := time.Now().AddDate(-2, 0, 0)
+	authority, err := pki.NewAuthority(long)
+	must(t, err)
+	issue := func(s pki.Subject, at time.Time) pki.Identity {
+		pair, err := authority.Issue(s, at)
+		must(t, err)
+		return pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}
+	}
+	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") == "Bearer stale1" {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+		for _, c := range r.TLS.PeerCertificates {
+			fmt.Fprint(w, "certificate ", c.Subject.CommonName)
+		}
+		fmt.Fprint(w, r.Header["Authorization"], r.Header["Impersonate-User"], r.Header["Impersonate-Group"], r.Header.Values("Impersonate-Extra-a%2Fb"))
+	}))
+	web.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
+	web.TLS, err = issue(pki.Subject{User: "s", Groups: []string{serverGroup}, IPs: []net.IP{{127, 0, 0, 1}}}, time.Now()).ServerTLS()
+	must(t, err)
+	web.StartTLS()
+	t.Cleanup(web.Close)
+	f, old := fixture{t, t.TempDir(), web.URL, issue(pki.Subject{User: "ann"}, time.Now())}, issue(pki.Subject{User: "old"}, long)
+	f.write("ca.pem", "\ufeff"+string(authority.CertPEM))
+	f.write("ann.pem", string(f.ann.CertPEM)+string(f.ann.KeyPEM))
+	f.write("old.pem", string(old.CertPEM)+string(old.KeyPEM))
+	f.write("token", "\xff\xfeo\x00k\x00\r\x00\n\x00")
+	must(t, os.Symlink("/bin/sh", f.dir+"/shell"))
+	return f
+}
+
+func (f fixture) write(name, text string) string {
+	must(f.t, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
+	return filepath.Join(f.dir, name)
+}
+
+func (f fixture) config(cluster, user string) string {
+	return f.write("config", fmt.Sprintf("current-context: c\ncontexts: [{name: c, context: {cluster: c, user: u}}]\n"+
+		"clusters: [{name: c, cluster: {server: %q, %s}}]\nusers: [{name: u, user: {%s}}]", f.url, cmp.Or(cluster, "certificate-authority: ca.pem"), user))
+}
+
+// plugin returns a user whose plug-in prints the status, with the number of its run in place of RUN.
+func (f fixture) plugin(status string) string {
+	const script = `echo "$KUBERNETES_EXEC_INFO" | grep '"server":"https' >>"$0" && printf %s "$OUT" | sed "s/RUN/$(wc -l <"$0")/"`
+	return fmt.Sprintf("exec: {apiVersion: %s/v1, command: ./shell, args: [-c, %q, %q], provideClusterInfo: true, env: [{name: OUT, value: %q}]}",
+		pluginGroup, script, f.t.TempDir()+"/runs", `{"apiVersion":"`+pluginGroup+`/v1","status":{`+status+`}}`)
+}
+
+// want checks the outcome of a client's second request.
+func (f fixture) want(paths, want string) {
+	f.t.Helper()
+	var got []byte
+	c, err := Connect(f.t.Context(), paths, "test")
+	if err == nil {
+		defer c.Close()
+		_, _ = c.Fetch(f.t.Context(), "/")
+		got, err = c.Fetch(f.t.Context(), "/")
+	}
+	if !strings.Contains(fmt.Sprint(string(got), err), want) {
+		f.t.Errorf("got %q, %v; want %s", got, err, want)
+	}
+}
+
+func TestUsers(t *testing.T) {
+	f := newFixture(t, pki.ServersGroup)
+	for _, c := range [][2]string{
+		{"client-certificate: ann.pem, client-key: ann.pem", "certificate ann[]"},
+		{"client-certificate: old.pem, client-key: old.pem", "expired at"},
+		{"token: t, as: bob, as-groups: [a, b], as-user-extra: {a/b: [c]}", "[Bearer t] [bob] [a b] [c]"},
+		{"token: stale1", "log in again"},
+		{"tokenFile: token", "[Bearer ok]"},
+		{"auth-provider: {name: oidc, config: {id-token: id}}", "[Bearer id]"},
+		{"username: a, password: b", "needs a client certificate, a token"},
+		{f.plugin(`"token":"keptRUN"`), "[Bearer kept1]"},
+		{f.plugin(`"token":"staleRUN"`), "[Bearer stale2]"},
+		{f.plugin(`"token":"briefRUN","expirationTimestamp":"2000-01-01T00:00:00Z"`), "[Bearer brief3]"},
+		{f.plugin(strings.ReplaceAll(fmt.Sprintf(`"clientCertificateData":%q,"clientKeyData":%q`, f.ann.CertPEM, f.ann.KeyPEM), "R", `\u0052`)), "certificate ann"},
+		{f.plugin(""), "must print an ExecCredential"},
+		{"exec: {apiVersion: " + pluginGroup + "/v1, command: ./absent, installHint: get kubelogin}", "get kubelogin"},
+		{"exec: {apiVersion: " + pluginGroup + "/v1, command: 'yes'}", "plug-in yes failed"},
+	} {
+		f.want(f.config("", c[0]), c[1])
+	}
+}
+
+func TestOnlyAVerifiedServerGetsTheToken(t *testing.T) {
+	f := newFixture(t, "system:nodes")
+	for _, c := range [][2]string{
+		{"", "no server of the cluster"},
+		{"certificate-authority: ''", "x509"},
+		{"certificate-authority: ca.pem, tls-server-name: other.test", "other.test"},
+		{"certificate-authority: /dev/null", "no certificate in PEM"},
+		{"insecure-skip-tls-verify: true", "always verifies"},
+		{"proxy-url: '" + f.url + "'", "does not use proxy-url"},
+	} {
+		f.want(f.config(c[0], "token: t"), c[1])
+	}
+	f.url = strings.Replace(f.url, "https", "http", 1)
+	f.want(f.config("", "token: t"), "must begin with https")
+}
+
+func TestFiles(t *testing.T) {
+	f := newFixture(t, pki.ServersGroup)
+	must(t, f.ann.SaveKubeconfig(f.dir+"/new/a:b", f.url, `odd: "name"`))
+	f.want(f.dir+"/new/a:b", "certificate ann")
+	f.want(f.dir+"/absent::"+f.write("first", "users: [{name: u, user: {token: first}}]")+":"+f.config("", "token: second"), "[Bearer first]")
+	f.want(f.dir+"/absent", "--kubeconfig or KUBECONFIG")
+	c, err := Load(f.write("several", `
+current-context: now
+contexts: [{name: then, context: {cluster: foreign}}, {name: now, context: {cluster: one, user: u, namespace: shop}}]
+users: [{name: u}]
+clusters:
+- {name: foreign, cluster: {server: "https://foreign.test", certificate-authority-data: Yg==}}
+- {name: two, cluster: {server: "https://two.test", certificate-authority-data: YQ==}}
+- {name: one, cluster: {server: "https://one.test", certificate-authority-data: YQ==}}
+- {name: again, cluster: {server: "https://two.test", certificate-authority-data: YQ==}}
+`))
+	if must(t, err); !slices.Equal(c.servers, []string{"https://one.test", "https://two.test"}) || c.Namespace != "shop" {
+		t.Errorf("got %v and the namespace %s", c.servers, c.Namespace)
+	}
+}

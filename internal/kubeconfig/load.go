@@ -1,0 +1,128 @@
+package kubeconfig
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+	"sigs.k8s.io/yaml"
+)
+
+// maxFile bounds a file and the output of a plug-in, in bytes.
+const maxFile = 16 << 20
+
+// Context is the current context of a kubeconfig.
+type Context struct {
+	// Namespace is never empty.
+	Namespace string
+
+	paths   string
+	cluster v1.Cluster
+	user    v1.AuthInfo
+	servers []string // all URLs with the cluster's CA, beginning with the context's own
+}
+
+// Load reads a file, or a list of files as in KUBECONFIG. The first file that defines a name wins.
+func Load(paths string) (*Context, error) {
+	all, err := merge(paths)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(all.Contexts, func(n v1.NamedContext) bool { return n.Name == all.CurrentContext })
+	if at < 0 {
+		return nil, fmt.Errorf("kubeconfig %s: it has no current context: choose one with kubectl config use-context", paths)
+	}
+	current := all.Contexts[at].Context
+	cluster := slices.IndexFunc(all.Clusters, func(n v1.NamedCluster) bool { return n.Name == current.Cluster })
+	user := slices.IndexFunc(all.AuthInfos, func(n v1.NamedAuthInfo) bool { return n.Name == current.AuthInfo })
+	if cluster < 0 || user < 0 {
+		return nil, fmt.Errorf("kubeconfig %s: it must define the cluster %q and the user %q of its current context", paths, current.Cluster, current.AuthInfo)
+	}
+	c := &Context{Namespace: cmp.Or(current.Namespace, "default"), paths: paths, cluster: all.Clusters[cluster].Cluster, user: all.AuthInfos[user].AuthInfo}
+	c.servers = []string{c.cluster.Server}
+	for _, n := range all.Clusters {
+		same := len(c.cluster.CertificateAuthorityData) > 0 && bytes.Equal(n.Cluster.CertificateAuthorityData, c.cluster.CertificateAuthorityData)
+		if url := n.Cluster.Server; same && strings.HasPrefix(url, "https://") && !slices.Contains(c.servers, url) {
+			c.servers = append(c.servers, url)
+		}
+	}
+	return c, nil
+}
+
+func merge(paths string) (all v1.Config, err error) {
+	files := filepath.SplitList(paths)
+	if _, err := os.Stat(paths); err == nil { // the name of a file may have a colon
+		files = []string{paths}
+	}
+	missing := fmt.Errorf("there is no kubeconfig %s: name yours with --kubeconfig or KUBECONFIG", paths)
+	for _, file := range files {
+		switch c, err := readConfig(file); {
+		case errors.Is(err, fs.ErrNotExist):
+		case errors.Is(err, fs.ErrPermission):
+			return all, fmt.Errorf("%w: use sudo, or name your own kubeconfig with --kubeconfig or KUBECONFIG", err)
+		case err != nil:
+			return all, fmt.Errorf("kubeconfig %s: %w", file, err)
+		default:
+			missing, all = nil, v1.Config{CurrentContext: cmp.Or(all.CurrentContext, c.CurrentContext), Contexts: append(all.Contexts, c.Contexts...),
+				Clusters: append(all.Clusters, c.Clusters...), AuthInfos: append(all.AuthInfos, c.AuthInfos...)}
+		}
+	}
+	return all, missing
+}
+
+// readConfig makes the paths in the file absolute. They are relative to its folder.
+func readConfig(file string) (c v1.Config, err error) {
+	data, err := readText(file)
+	if err == nil {
+		err = yaml.Unmarshal(data, &c)
+	}
+	if err != nil {
+		return c, err
+	}
+	var paths []*string
+	for i := range c.Clusters {
+		paths = append(paths, &c.Clusters[i].Cluster.CertificateAuthority)
+	}
+	for i := range c.AuthInfos {
+		u := &c.AuthInfos[i].AuthInfo
+		paths = append(paths, &u.ClientCertificate, &u.ClientKey, &u.TokenFile)
+		if u.Exec != nil && strings.Contains(u.Exec.Command, "/") {
+			paths = append(paths, &u.Exec.Command)
+		}
+	}
+	dir, err := filepath.Abs(filepath.Dir(file))
+	for _, path := range paths {
+		if *path != "" && !filepath.IsAbs(*path) {
+			*path = filepath.Join(dir, *path)
+		}
+	}
+	return c, err
+}
+
+// readText reads UTF-8 or UTF-16.
+func readText(file string) ([]byte, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(transform.NewReader(io.LimitReader(f, maxFile), unicode.BOMOverride(transform.Nop)))
+}
+
+// inlineOrFile returns a value that a kubeconfig may contain, or keep in another file.
+func inlineOrFile(inline []byte, file string) ([]byte, error) {
+	if len(inline) > 0 || file == "" {
+		return inline, nil
+	}
+	return readText(file)
+}

@@ -1,0 +1,85 @@
+package kubeconfig
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"time"
+
+	"golang.org/x/sys/unix"
+	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+)
+
+const pluginGroup = "client.authentication.k8s.io"
+
+// runPlugin gets a credential as kubectl does. It sets no time limit, because the plug-in may wait for a person.
+func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster) (credential, error) {
+	_, noTerminal := unix.IoctlGetTermios(unix.Stdin, unix.TCGETS)
+	interactive := noTerminal == nil && p.InteractiveMode != v1.NeverExecInteractiveMode
+	input, err := pluginInput(p, cluster, interactive)
+	if err != nil {
+		return credential{}, err
+	}
+	var out boundedOutput
+	cmd := exec.CommandContext(ctx, p.Command, p.Args...)
+	cmd.Stdout, cmd.Stderr, cmd.Env = &out, os.Stderr, append(os.Environ(), "KUBERNETES_EXEC_INFO="+string(input))
+	cmd.WaitDelay = 5 * time.Second // a browser may inherit the output
+	for _, v := range p.Env {
+		cmd.Env = append(cmd.Env, v.Name+"="+v.Value)
+	}
+	if interactive {
+		cmd.Stdin = os.Stdin
+	}
+	if err := cmd.Start(); err != nil {
+		return credential{}, fmt.Errorf("the credential plug-in does not start (%w): %s", err, cmp.Or(p.InstallHint, "install it"))
+	}
+	if err := cmd.Wait(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		return credential{}, fmt.Errorf("the credential plug-in %s failed: %w", p.Command, err)
+	}
+	var answer struct {
+		APIVersion string
+		Status     credential
+	}
+	if json.Unmarshal(out, &answer) != nil || answer.APIVersion != p.APIVersion || answer.Status.empty() {
+		return credential{}, fmt.Errorf("the credential plug-in %s must print an ExecCredential of %s, with a token or a certificate", p.Command, p.APIVersion)
+	}
+	return answer.Status, nil
+}
+
+func pluginInput(p *v1.ExecConfig, cluster v1.Cluster, interactive bool) ([]byte, error) {
+	switch {
+	case p.APIVersion != pluginGroup+"/v1" && p.APIVersion != pluginGroup+"/v1beta1":
+		return nil, fmt.Errorf("the apiVersion of the credential plug-in must be %s/v1 or v1beta1", pluginGroup)
+	case p.InteractiveMode == v1.AlwaysExecInteractiveMode && !interactive:
+		return nil, errors.New("the credential plug-in needs a terminal as the standard input")
+	}
+	spec := map[string]any{"interactive": interactive}
+	if p.ProvideClusterInfo {
+		authority, err := inlineOrFile(cluster.CertificateAuthorityData, cluster.CertificateAuthority)
+		if err != nil {
+			return nil, err
+		}
+		info := map[string]any{"server": cluster.Server, "tls-server-name": cluster.TLSServerName, "certificate-authority-data": authority}
+		for _, e := range cluster.Extensions {
+			if e.Name == pluginGroup+"/exec" {
+				info["config"] = e.Extension
+			}
+		}
+		spec["cluster"] = info
+	}
+	return json.Marshal(map[string]any{"apiVersion": p.APIVersion, "kind": "ExecCredential", "spec": spec})
+}
+
+type boundedOutput []byte
+
+func (b *boundedOutput) Write(p []byte) (int, error) {
+	if len(*b)+len(p) > maxFile {
+		return 0, errors.New("its output is too long")
+	}
+	*b = append(*b, p...)
+	return len(p), nil
+}
