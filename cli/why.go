@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -35,12 +34,11 @@ The command needs the right to get the object.`,
 			if kind != "pod" && kind != "ingress" || name == "" || strings.Contains(name, "/") {
 				return fmt.Errorf("%q is not pod/NAME or ingress/NAME", args[0])
 			}
-			c, ofContext, err := connectAll(cmd.Context(), kubeconfig)
+			c, _, err := connectAll(cmd.Context(), kubeconfig)
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			namespace = cmp.Or(namespace, ofContext)
 			object := url.PathEscape(namespace) + "/" + url.PathEscape(name)
 			if kind == "ingress" {
 				var e ingress.Explanation
@@ -60,7 +58,7 @@ The command needs the right to get the object.`,
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)
-	cmd.Flags().StringVarP(&namespace, "namespace", "n", "", "the object's namespace (default: that of the context)")
+	cmd.Flags().StringVarP(&namespace, "namespace", "n", "default", "the object's namespace")
 	cmd.Flags().BoolVar(&probe, "probe", true, "look up the hosts of an Ingress, and connect to its nodes, from this machine")
 	return cmd
 }
