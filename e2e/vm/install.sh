@@ -71,6 +71,8 @@ step_sockets() {
 	echo "     $answered requests during the restart, none lost" >&3
 }
 
+upgrade_to() { "$dist_holt" upgrade --kubeconfig "$KUBECONFIG" --to "$@"; }
+
 # This server passes an unknown flag to its agent, so the machine never becomes ready.
 step_broken_upgrade() {
 	local before
@@ -87,9 +89,10 @@ step_broken_upgrade() {
 step_upgrade() {
 	local before pid
 	before=$(on 1 'pgrep whoami') pid=$(main_pid)
+	cat "$dist_holt" - <<<'the next release' >"$work/next"
 	connect 1
 	patience=150 start_load ask 1
-	upgrade_to_next
+	upgrade_to "$work/next" --timeout 3m
 	stop_load 'holt upgrade'
 	still_connected
 	runs 1 "$work/next" server

@@ -64,14 +64,6 @@ copy_archive() {
 
 fetch_kubeconfig() { on "${1:-1}" 'cat /var/lib/holt/server/admin.kubeconfig' >"$KUBECONFIG"; }
 
-upgrade_to() { "$dist_holt" upgrade --kubeconfig "$KUBECONFIG" --to "$@"; }
-
-# upgrade_to_next upgrades to the same program with another sum.
-upgrade_to_next() {
-	cat "$dist_holt" - <<<'the next release' >"$work/next"
-	upgrade_to "$work/next" --timeout 3m
-}
-
 # runs N FILE ROLE... succeeds if the file is installed on a machine, and the roles' units are active and run it.
 runs() {
 	on "$1" "for role in ${*:3}; do

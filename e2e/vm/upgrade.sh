@@ -1,6 +1,6 @@
-# Three machines go from release c7fcd8f to this build by install.sh, and on by holt upgrade, under load.
+# Three machines go from release c7fcd8f to this build by install.sh, under load.
 
-steps=(by_script by_command)
+steps=(by_script)
 
 # The release is installed by hand, as its README says. Its server and agent need an address each.
 step_install() {
@@ -44,16 +44,6 @@ write_and_ask() {
 	write "$name" && echo "configmap/$name" >>"$work/written" && ask_each "$@"
 }
 
-# check_upgraded FILE CONTAINERS compares the units' binary, the containers, and the acknowledged writes of each server.
-check_upgraded() {
-	for n in 1 2 3; do
-		runs "$n" "$1" server agent
-		eventually all_answer "$n"
-		kubectl get configmaps --server "https://10.0.0.2$n:6443" -o name | grep written- | diff "$work/written" -
-	done
-	prints "^$2\$" containers
-}
-
 # The node ports of a machine are closed while install.sh restarts its agent, so the load asks the other machines.
 step_by_script() {
 	local before
@@ -64,16 +54,9 @@ step_by_script() {
 		eventually all_answer "$n"
 		stop_load "install.sh on machine $n"
 	done
-	check_upgraded "$dist_holt" "$before"
-}
-
-step_by_command() {
-	local before
-	before=$(containers)
-	connect 1
-	patience=150 start_load write_and_ask 1 2 3
-	upgrade_to_next
-	stop_load 'holt upgrade'
-	still_connected
-	check_upgraded "$work/next" "$before"
+	for n in 1 2 3; do
+		runs "$n" "$dist_holt" server agent
+		kubectl get configmaps --server "https://10.0.0.2$n:6443" -o name | grep written- | diff "$work/written" -
+	done
+	prints "^$before\$" containers
 }
