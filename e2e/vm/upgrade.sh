@@ -18,7 +18,8 @@ step_install() {
 	done
 	on 1 'systemctl start holt@server; tar -c -C /var/lib/holt/server server-token agent-token' >"$work/tokens.tar"
 	for n in 1 2 3; do
-		on "$n" 'tar -x -C /etc/holt; systemctl enable --now holt@server holt@agent; holt image import /srv/whoami.tar' <"$work/tokens.tar"
+		on "$n" 'tar -x -C /etc/holt; systemctl enable --now holt@server; systemctl enable --now holt@agent
+			holt image import /srv/whoami.tar' <"$work/tokens.tar"
 	done
 	fetch_kubeconfig 3
 	step_example
