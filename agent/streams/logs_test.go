@@ -35,6 +35,9 @@ func TestMain(m *testing.M) {
 		// The client's own: one ends with its next ping; one leaks when a connection is refused.
 		goleak.IgnoreTopFunction("k8s.io/client-go/tools/remotecommand.(*heartbeat).start"),
 		goleak.IgnoreAnyFunction("k8s.io/client-go/tools/portforward.(*PortForwarder).handleConnection.func1"),
+		// The client's tunnel fails to close if the agent has closed first, and spdystream offers that error for a second.
+		// A shutdown that hangs is still found, by its second goroutine.
+		goleak.IgnoreTopFunction("github.com/moby/spdystream.(*Connection).shutdown"),
 		// spdystream waits for ever with the end of a stream whose client left before it was answered.
 		goleak.IgnoreAnyFunction("github.com/moby/spdystream.(*Stream).waitWriteReply"))
 }

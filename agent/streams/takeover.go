@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync"
 )
 
 // takeover is the ResponseWriter of a request whose connection is to be taken over. It tells when the client has gone,
@@ -31,8 +32,8 @@ func (t *takeover) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		conn.Close()
 		return nil, nil, err
 	}
-	context.AfterFunc(t.ctx, func() { conn.Close() })
-	watched := &watchedConn{Conn: conn, in: conn, ended: t.ended}
+	watched := &watchedConn{Conn: conn, in: conn, ended: t.ended, close: sync.OnceValue(conn.Close)}
+	context.AfterFunc(t.ctx, func() { _ = watched.close() })
 	if len(waiting) > 0 {
 		watched.in = io.MultiReader(bytes.NewReader(bytes.Clone(waiting)), conn)
 	}
@@ -44,6 +45,7 @@ type watchedConn struct {
 	net.Conn
 	in    io.Reader // the connection, behind what was read of it already
 	ended func()
+	close func() error // the context and the protocol both call it, in either order
 }
 
 func (c *watchedConn) Read(p []byte) (int, error) {
@@ -57,5 +59,5 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 // Close is called by the protocol, as when the client has said goodbye.
 func (c *watchedConn) Close() error {
 	c.ended()
-	return c.Conn.Close()
+	return c.close()
 }
