@@ -27,12 +27,12 @@ func newWhy() *cobra.Command {
 
 For a pod: what speaks against each node, and which node misses the least.
 For an Ingress: its class, routes, endpoints, ports, certificates and DNS names.
-The command needs the right to get the object.`,
-		Args: cobra.ExactArgs(1),
+The object may be spelled as for kubectl, such as ing/NAME or pods NAME. The command needs the right to get it.`,
+		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			kind, name, _ := strings.Cut(args[0], "/")
-			if kind != "pod" && kind != "ingress" || name == "" || strings.Contains(name, "/") {
-				return fmt.Errorf("%q is not pod/NAME or ingress/NAME", args[0])
+			kind, name, err := parseWhyObject(args)
+			if err != nil {
+				return err
 			}
 			c, _, err := connectAll(cmd.Context(), kubeconfig)
 			if err != nil {
@@ -61,6 +61,20 @@ The command needs the right to get the object.`,
 	cmd.Flags().StringVarP(&namespace, "namespace", "n", "default", "the object's namespace")
 	cmd.Flags().BoolVar(&probe, "probe", true, "look up the hosts of an Ingress, and connect to its nodes, from this machine")
 	return cmd
+}
+
+// parseWhyObject returns the kind, "pod" or "ingress", and the name. It takes the spellings that kubectl takes and prints.
+func parseWhyObject(args []string) (kind, name string, err error) {
+	kind, name, _ = strings.Cut(strings.Join(args, "/"), "/")
+	if name != "" && !strings.Contains(name, "/") {
+		switch strings.ToLower(kind) {
+		case "po", "pod", "pods":
+			return "pod", name, nil
+		case "ing", "ingress", "ingresses", "ingress.networking.k8s.io", "ingresses.networking.k8s.io":
+			return "ingress", name, nil
+		}
+	}
+	return "", "", fmt.Errorf("%q is not pod/NAME or ingress/NAME; for other objects, run holt status or kubectl describe", strings.Join(args, " "))
 }
 
 func printExplanation(out io.Writer, e scheduler.Explanation) error {

@@ -1,0 +1,19 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWhyTakesTheSpellingsOfKubectl(t *testing.T) {
+	for line, want := range map[string]string{
+		"pod/web": "pod", "po/web": "pod", "pods web": "pod", "Pod/web": "pod",
+		"ingress/web": "ingress", "ing web": "ingress", "ingress.networking.k8s.io/web": "ingress",
+		"web": "", "pod/": "", "pod/web other": "", "pod/web/log": "", "service/web": "",
+	} {
+		kind, name, err := parseWhyObject(strings.Fields(line))
+		if kind != want || (err == nil) != (want != "") || err == nil && name != "web" {
+			t.Errorf("%s: kind %q, name %q, %v; want the kind %q", line, kind, name, err, want)
+		}
+	}
+}
