@@ -52,12 +52,17 @@ func certificateSecrets(in Input) []fsm.Key {
 }
 
 func checkCertificates(r *Report, in Input) {
-	if _, _, err := acmestate.LoadSettings(in.View); err != nil {
+	_, acmeOn, err := acmestate.LoadSettings(in.View)
+	if err != nil {
 		object := "secret/" + acmestate.SettingsName
 		r.add(Error, metav1.NamespaceSystem, object, "ACME is off: "+err.Error(), "kubectl edit "+object)
 	}
 	for _, key := range certificateSecrets(in) {
-		leaf, c := certificateCause(get[*corev1.Secret](in.View, key.Resource, key.Namespace, key.Name), in.Now)
+		secret := get[*corev1.Secret](in.View, key.Resource, key.Namespace, key.Name)
+		leaf, c := certificateCause(secret, in.Now)
+		if secret == nil && !acmeOn {
+			c.reason += ", and ACME is off (docs/certificates.md)"
+		}
 		if r.Certificates.add(leaf != nil); leaf != nil && (r.NextExpiry.IsZero() || leaf.NotAfter.Before(r.NextExpiry)) {
 			r.NextExpiry = leaf.NotAfter
 		}

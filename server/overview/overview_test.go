@@ -151,7 +151,7 @@ func TestProblemsOfObjects(t *testing.T) {
 		{"error ingress/web: no node serves it $ holt why ingress/web -n default", site},
 		{"error ingress/web: the Service web does not exist", site + ", " + hasAddress},
 		{"error ingress/web: the Service web has no ready endpoint", site + ", " + hasAddress, `services web spec: {ports: [{port: 80}]}`},
-		{"error secret/tls: no certificate", secureSite},
+		{"error secret/tls: no certificate, and ACME is off", secureSite},
 		{"error secret/tls: unusable certificate", secureSite, `secrets tls data: {}`},
 	} {
 		wantProblems(t, input(cluster(t, c[1:]...)), c[0])
