@@ -48,7 +48,10 @@ func (f *faulty) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.h.ServeHTTP(w, again(r, body))
 		return
 	}
-	if f.apply {
+	f.mu.Lock() // an attempt may outlive its request, and before may have changed the field
+	apply := f.apply
+	f.mu.Unlock()
+	if apply {
 		f.h.ServeHTTP(httptest.NewRecorder(), again(r, body))
 	}
 	panic(http.ErrAbortHandler)
