@@ -230,9 +230,10 @@ vm-upgrade: released images kubectl vm-packages
 	e2e/vm/run.sh upgrade
 
 # runc is what pods are compared with.
-bench: build images kubectl
+bench: build released images kubectl
 	$(call install,runc)
 	go run ./e2e/bench
+	go run ./e2e/bench/footprint bin/holt-$(RELEASED)
 	$(call install,haproxy nftables)
 	go run ./e2e/bench/proxy
 	$(call install,haproxy nginx nghttp2-client)

@@ -42,10 +42,22 @@ func parseCPU(stat []byte) (time.Duration, error) {
 // Memory is what a process weighs, in bytes: resident, and proportional, where what several processes share counts for
 // each with its part.
 func Memory(pid int) (rss, pss int64, err error) {
+	sizes, err := rollup(pid)
+	return sizes["Rss:"], sizes["Pss:"], err
+}
+
+// Anonymous is the part of the resident memory that no file backs, in bytes. The kernel can drop the rest.
+func Anonymous(pid int) (int64, error) {
+	sizes, err := rollup(pid)
+	return sizes["Anonymous:"], err
+}
+
+func rollup(pid int) (map[string]int64, error) {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {
-		return 0, 0, err
+		return nil, err
 	}
+	sizes := map[string]int64{}
 	for line := range strings.Lines(string(data)) {
 		fields := strings.Fields(line)
 		if len(fields) != 3 || fields[2] != "kB" {
@@ -53,14 +65,9 @@ func Memory(pid int) (rss, pss int64, err error) {
 		}
 		kb, err := strconv.ParseInt(fields[1], 10, 64)
 		if err != nil {
-			return 0, 0, err
+			return nil, err
 		}
-		switch fields[0] {
-		case "Rss:":
-			rss = kb << 10
-		case "Pss:":
-			pss = kb << 10
-		}
+		sizes[fields[0]] = kb << 10
 	}
-	return rss, pss, nil
+	return sizes, nil
 }

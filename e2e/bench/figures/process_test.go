@@ -34,6 +34,9 @@ func TestMemoryOfThisProcess(t *testing.T) {
 	if rss < 1<<20 || pss <= 0 || pss > rss {
 		t.Errorf("resident %d bytes, proportional %d", rss, pss)
 	}
+	if anonymous, err := figures.Anonymous(os.Getpid()); err != nil || anonymous <= 0 || anonymous >= rss {
+		t.Errorf("anonymous %d bytes of %d: %v", anonymous, rss, err)
+	}
 }
 
 func TestProcessesThatAreNotThere(t *testing.T) {

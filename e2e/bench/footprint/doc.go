@@ -1,0 +1,6 @@
+// Command footprint compares the start and the idle memory of bin/holt with those of an earlier build.
+//
+//	go run ./e2e/bench/footprint bin/holt-c7fcd8f
+//
+// docs/benchmarks.md has the method.
+package main
