@@ -2,11 +2,12 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"io"
 	"net/http"
-	"net/http/httptrace"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -93,35 +94,32 @@ func TestNamedByHostWithoutAPod(t *testing.T) {
 
 func TestRequestsInFlightAreFinished(t *testing.T) {
 	url, lines, stop := start(t, "-log")
-	sent := make(chan struct{})
-	ctx := httptrace.WithClientTrace(context.Background(), &httptrace.ClientTrace{
-		WroteRequest: func(httptrace.WroteRequestInfo) { close(sent) },
-	})
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/slow?ms=300", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
 	result := make(chan error, 1)
 	go func() {
-		resp, err := client.Do(req)
+		resp, err := client.Get(url + "/slow?ms=300")
 		if err == nil {
 			_, err = io.Copy(io.Discard, resp.Body)
 			_ = resp.Body.Close()
 		}
 		result <- err
 	}()
-	<-sent
-	// Connections are accepted in turn: once a later one is answered, the slow one is the server's.
-	if code, _ := get(t, url); code != http.StatusOK {
-		t.Errorf("answers %d", code)
-	}
-	if line := <-lines; !strings.Contains(line, "path=/ ") {
-		t.Errorf("logged %q", line)
+	// net/http drops a request that it reads during its shutdown, so the handler must have begun.
+	for stacks := make([]byte, 1<<20); len(result) == 0; runtime.Gosched() {
+		if bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("(*app).slow(")) {
+			break
+		}
 	}
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
 	if err := <-result; err != nil {
 		t.Errorf("a request in flight was lost: %v", err)
+	}
+	var printed []string
+	for line := range lines {
+		printed = append(printed, line)
+	}
+	if !strings.Contains(strings.Join(printed, "\n"), "path=/slow ") {
+		t.Errorf("logged %q", printed)
 	}
 }
