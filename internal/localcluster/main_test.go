@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/moby/sys/mountinfo"
 	"github.com/vishvananda/netlink"
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
@@ -75,9 +76,21 @@ func runIsolated() int {
 	return 0
 }
 
+// inheritedMounts were copied from the machine, and vanish when another process removes their folder. The mounts of
+// cgroups stay, and are not among them.
+var inheritedMounts = map[string]bool{}
+
 func prepareIsolation() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return err
+	}
+	mounts, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return err
+	}
+	for _, m := range mounts {
+		point, _, _ := strings.Cut(m.Mountpoint, " ") // as in a line of the inventory
+		inheritedMounts[point] = !strings.HasPrefix(point, "/sys/")
 	}
 	if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil {
 		return err
@@ -104,8 +117,7 @@ func prepareIsolation() error {
 
 var counter atomic.Int32
 
-// prefix begins the names of this process's clusters, in what it shares with others: the cgroups, and the mounts that
-// were there when it began.
+// prefix begins the names of this process's clusters, because it shares the cgroups with others.
 func prefix() string { return fmt.Sprintf("t%d-", os.Getpid()) }
 
 func newName() string { return fmt.Sprintf("%s%d", prefix(), counter.Add(1)) }
@@ -152,10 +164,9 @@ func inventory(t *testing.T) localcluster.Inventory {
 	inv.Processes = slices.DeleteFunc(inv.Processes, others)
 	inv.Cgroups = slices.DeleteFunc(inv.Cgroups, others)
 	inv.Loops = slices.DeleteFunc(inv.Loops, func(line string) bool { return !strings.Contains(line, os.Getenv("HOLT_SANDBOX_ROOT")) })
-	// This mount namespace began as a copy of the machine's: it loses what somebody removes there.
 	inv.Mounts = slices.DeleteFunc(inv.Mounts, func(line string) bool {
-		netns := strings.HasPrefix(line, "/run/netns/holt-") && !strings.HasPrefix(line, "/run/netns/holt-"+prefix())
-		return netns || strings.HasPrefix(line, "/var/lib/holt/")
+		point, _, _ := strings.Cut(line, " ")
+		return inheritedMounts[point]
 	})
 	return inv
 }
