@@ -7,17 +7,19 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// Capabilities lists the formats and kinds that a server's build knows.
+// Capabilities lists the formats, kinds and features that a server's build knows.
 type Capabilities struct {
 	Log      fsm.Format `json:"log"`
 	Snapshot fsm.Format `json:"snapshot"`
 	// Resources are the names under which the kinds are stored, sorted.
 	Resources []string `json:"resources"`
+	// Features is empty for the releases c7fcd8f and 5369ff2.
+	Features []Feature `json:"features,omitempty"`
 }
 
 // CapabilitiesOf returns the capabilities of this build with the kinds of the store.
 func CapabilitiesOf(store *fsm.Store) *Capabilities {
-	return &Capabilities{Log: fsm.LogFormat(), Snapshot: fsm.SnapshotFormat(), Resources: store.Resources()}
+	return &Capabilities{Log: fsm.LogFormat(), Snapshot: fsm.SnapshotFormat(), Resources: store.Resources(), Features: features}
 }
 
 // capabilities returns the server's reported capabilities, or those of the release that reports nothing.

@@ -1,0 +1,30 @@
+package consensus
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// Feature names a rule that takes effect only when all servers know it. The names are on the wire and never change.
+type Feature string
+
+// FencingByNode is the rule that a Node's annotation lists the pods that its agent does not fence.
+const FencingByNode Feature = "fencing-by-node"
+
+// features are the features of this build.
+var features = []Feature{FencingByNode}
+
+// AllKnow fails with ErrIncompatible unless every member answers and reports the feature.
+func (s *Server) AllKnow(ctx context.Context, feature Feature) error {
+	for _, m := range s.members.observe(ctx, s.store) {
+		switch {
+		case m.Health == nil:
+			return fmt.Errorf("%w: server %s does not answer and may not know %s: start it, or remove it with holt member remove",
+				ErrIncompatible, m.Name, feature)
+		case !slices.Contains(m.Health.capabilities().Features, feature):
+			return fmt.Errorf("%w: server %s does not know %s: upgrade it first", ErrIncompatible, m.Name, feature)
+		}
+	}
+	return nil
+}
