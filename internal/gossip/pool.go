@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -61,6 +62,10 @@ type Pool struct {
 	log  *slog.Logger
 	port string // of members whose address has none
 
+	name, address string // of this member
+	isTrue        atomic.Pointer[func(claim string) bool]
+	questions     sync.Map // the channel of each open Confirm, by its ID
+
 	mu      sync.Mutex
 	alive   map[string]string // addresses by name; the library changes those of its own list while it is read
 	last    map[string]string // the last address of every member that has been alive
@@ -81,18 +86,19 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	}
 	m.BindPort, m.AdvertisePort = c.Port, c.Port
 	p.port = strconv.Itoa(c.Port)
+	p.name, p.address = c.Name, net.JoinHostPort(c.Address, p.port)
 	m.SecretKey = c.Key
 	m.TCPTimeout = joinTimeout
 	m.ProbeInterval, m.ProbeTimeout, m.SuspicionMult = probeInterval, probeTimeout, suspicionMult
 	m.GossipInterval, m.PushPullInterval = gossipInterval, pushPullInterval
 	m.EnableCompression = false // of a few bytes each time: it takes longer than to send them
 	m.DeadNodeReclaimTime = reclaimAfter
-	m.Events = (*events)(p)
+	m.Events, m.Delegate = (*events)(p), (*datagrams)(p)
 	m.Logger = nil
 	m.LogOutput = logWriter{log}
 	list, err := memberlist.Create(m)
 	if err != nil {
-		return nil, fmt.Errorf("gossip on %s: %w", net.JoinHostPort(c.Address, strconv.Itoa(c.Port)), err)
+		return nil, fmt.Errorf("gossip on %s: %w", p.address, err)
 	}
 	p.list = list
 	return p, nil
@@ -201,13 +207,17 @@ func (p *Pool) Names(role string) []string {
 // Ping reports whether the member's process answers one datagram within probeTimeout. It asks a member that the pool has
 // given up at the member's last address.
 func (p *Pool) Ping(name string) bool {
-	p.mu.Lock()
-	address, err := netip.ParseAddrPort(p.last[name])
-	p.mu.Unlock()
+	address, err := netip.ParseAddrPort(p.lastAddress(name))
 	if err == nil {
 		_, err = p.list.Ping(name, net.UDPAddrFromAddrPort(address))
 	}
 	return err == nil
+}
+
+func (p *Pool) lastAddress(name string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.last[name]
 }
 
 // Changed is closed when a member comes or goes.

@@ -17,7 +17,10 @@ import (
 	"github.com/holt-project/holt/internal/gossip"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// A probe of a stopped member waits for its timeout, also after Shutdown.
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+}
 
 var key = bytes.Repeat([]byte{1}, 32)
 
@@ -141,5 +144,30 @@ func TestStartRefuses(t *testing.T) {
 	if p, err := gossip.Start(gossip.Config{Name: "y", Address: a, Port: port, Key: key}, slog.New(slog.DiscardHandler)); err == nil {
 		_ = p.Close()
 		t.Error("one port was opened twice")
+	}
+}
+
+func TestConfirm(t *testing.T) {
+	at := address()
+	witness := start(t, "agent/witness", at, key)
+	witness.Answer(func(claim string) bool { return claim == "true" })
+	asker := start(t, "agent/asker", address(), key, at)
+	asker.await(t, "the witness is known", func() bool { return asker.Alive("agent/witness") })
+	confirms := func(name, claim string, patience time.Duration) bool {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		return asker.Confirm(ctx, name, claim)
+	}
+	if !confirms("agent/witness", "true", time.Minute) {
+		t.Error("a true claim is not confirmed")
+	}
+	if confirms("agent/witness", "false", 300*time.Millisecond) || confirms("agent/unknown", "true", 300*time.Millisecond) {
+		t.Error("a false claim is confirmed, or an unknown member confirms")
+	}
+	witness.stop()
+	asker.await(t, "the witness is given up", func() bool { return !asker.Alive("agent/witness") })
+	start(t, "agent/other", at, key).Answer(func(string) bool { return true })
+	if confirms("agent/witness", "true", 300*time.Millisecond) {
+		t.Error("another member at the witness's address answers in its place")
 	}
 }

@@ -1,0 +1,75 @@
+package gossip
+
+import (
+	"context"
+	"encoding/json"
+	"math/rand/v2"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// resendInterval is how often a question is sent until it is answered.
+const resendInterval = 100 * time.Millisecond
+
+// datagram is a question, or without a claim the yes to the question of that ID. Members of the releases c7fcd8f and
+// 5369ff2 ignore both.
+type datagram struct {
+	ID    uint64 `json:"id"`
+	To    string `json:"to,omitempty"`    // the member's name, because another machine may have its address now
+	From  string `json:"from,omitempty"`  // the address for the answer
+	Claim string `json:"claim,omitempty"` // opaque to this package
+}
+
+// Answer sets the function that tells other members whether a claim is true. It must not block.
+func (p *Pool) Answer(isTrue func(claim string) bool) { p.isTrue.Store(&isTrue) }
+
+// Confirm reports whether the member found the claim true at some moment during the call. A member does not answer a
+// false claim, so Confirm asks until ctx ends. It asks a member that the pool has given up at the member's last address.
+func (p *Pool) Confirm(ctx context.Context, name, claim string) bool {
+	question := datagram{ID: rand.Uint64(), To: name, From: p.address, Claim: claim}
+	yes := make(chan struct{})
+	p.questions.Store(question.ID, yes)
+	defer p.questions.Delete(question.ID)
+	tick := time.NewTicker(resendInterval)
+	defer tick.Stop()
+	for {
+		p.send(p.lastAddress(name), question)
+		select {
+		case <-yes:
+			return true
+		case <-tick.C:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// send drops errors, because the question is repeated.
+func (p *Pool) send(address string, d datagram) {
+	if data, err := json.Marshal(d); err == nil && address != "" {
+		_ = p.list.SendToAddress(memberlist.Address{Addr: address}, data)
+	}
+}
+
+// datagrams receives memberlist's user messages. It adds nothing to what members gossip.
+type datagrams Pool
+
+func (m *datagrams) NotifyMsg(data []byte) {
+	p := (*Pool)(m)
+	var d datagram
+	switch isTrue := p.isTrue.Load(); {
+	case json.Unmarshal(data, &d) != nil:
+	case d.Claim == "":
+		if yes, ok := p.questions.LoadAndDelete(d.ID); ok {
+			close(yes.(chan struct{}))
+		}
+	case d.To == p.name && isTrue != nil && (*isTrue)(d.Claim):
+		p.send(d.From, datagram{ID: d.ID})
+	}
+}
+
+func (*datagrams) NodeMeta(int) []byte             { return nil }
+func (*datagrams) GetBroadcasts(int, int) [][]byte { return nil }
+func (*datagrams) LocalState(bool) []byte          { return nil }
+func (*datagrams) MergeRemoteState([]byte, bool)   {}
