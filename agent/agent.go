@@ -150,7 +150,7 @@ func (a *agent) run(ctx context.Context) error {
 	}
 	registrar := node.New(node.Config{Name: a.Name, IPs: a.nodeIPs, StreamPort: StreamPort, DataDir: a.DataDir,
 		Version: a.Version, Allocatable: a.allocatable, Health: func() node.Health { return a.health.status() },
-		Annotations: map[string]string{localvolume.PathAnnotation: a.data("volumes"), fencing.Annotation: "true",
+		Annotations: map[string]string{localvolume.PathAnnotation: a.data("volumes"), fencing.Annotation: fencing.Version,
 			wireguard.Annotation:      encrypted.String(),
 			network.OverlayAnnotation: string(a.Overlay), gossip.PortAnnotation: a.pool.Port(),
 			proxy.TunnelAnnotation: proxy.TunnelID(a.grant.GossipKey)},

@@ -13,12 +13,15 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 )
 
-// TestOutagesEvictNothing has real outages of the table in server/controllers/nodehealth.
+// TestOutagesEvictNothing has real outages of the table in docs/outages.md.
 func TestOutagesEvictNothing(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	whoamiIn(t, c, "outage", 4)
-	kubectl(t, c, "run", "-n", "outage", "bare", "--image=holt.local/whoami:1")
-	pods := func() string {
+	kubectl(t, c, "apply", "-n", "outage", "-f", "testdata/outage.yaml")
+	get := func(what, path string) string {
+		return kubectl(t, c, "get", "-n", "outage", what, "-o", "jsonpath="+path)
+	}
+	pods := func(selector string) string {
 		must(t, harness.Await(within(t, bound), "no node has a taint", func(ctx context.Context) error {
 			taints, err := c.Kubectl(ctx, "get", "nodes", "-o", "jsonpath={.items[*].spec.taints}")
 			if strings.TrimSpace(taints) != "" {
@@ -26,14 +29,24 @@ func TestOutagesEvictNothing(t *testing.T) {
 			}
 			return err
 		}))
-		kubectl(t, c, "wait", "-n", "outage", "pods", "--all", "--for=condition=Ready", "--timeout=60s")
-		return kubectl(t, c, "get", "-n", "outage", "pods", "-o", "jsonpath={.items[*].metadata['uid','deletionTimestamp']}")
+		kubectl(t, c, "wait", "-n", "outage", "pods", "-l", selector, "--for=condition=Ready", "--timeout=60s")
+		return kubectl(t, c, "get", "-n", "outage", "pods", "-l", selector, "-o",
+			"jsonpath={.items[*].metadata['uid','deletionTimestamp']} {.items[*].status.containerStatuses[*].containerID}")
 	}
-	before := pods()
+	for _, set := range []string{"database", "fenced"} {
+		kubectl(t, c, "rollout", "status", "-n", "outage", "statefulset/"+set, "--timeout=60s")
+	}
+	kubectl(t, c, "wait", "node/"+get("pod/fenced-0", "{.spec.nodeName}"), `--for=jsonpath={.metadata.annotations.holt\.dev/witnesses}`, "--timeout=60s")
 	for _, o := range []struct {
 		begin, end func(context.Context, string) error
 		hosts      []string
-	}{{c.Local.Cut, c.Local.Heal, []string{"server-1"}}, {c.Local.Pause, c.Local.Resume, []string{"agent-1", "agent-2"}}} {
+		unharmed   string
+	}{
+		{c.Local.Cut, c.Local.Heal, []string{"server-1"}, "app"},
+		{c.Local.Pause, c.Local.Resume, []string{"agent-1", "agent-2"}, "app!=fenced"},
+		{c.Local.Cut, c.Local.Heal, []string{get("pod/database-0", "{.spec.nodeName}")}, "app in (database,bare)"},
+	} {
+		before := pods(o.unharmed)
 		for _, host := range o.hosts {
 			must(t, o.begin(t.Context(), host))
 		}
@@ -41,9 +54,13 @@ func TestOutagesEvictNothing(t *testing.T) {
 		for _, host := range o.hosts {
 			must(t, o.end(t.Context(), host))
 		}
-		if after := pods(); after != before {
+		if after := pods(o.unharmed); after != before {
 			t.Fatalf("pods after the outage of %v:\n%s\nbefore:\n%s", o.hosts, after, before)
 		}
+	}
+	// The status of a killed container may come late.
+	if restarts := get("pod/database-0", "{.status.containerStatuses[0].restartCount}"); restarts != "0" {
+		t.Errorf("the database has %s restarts", restarts)
 	}
 }
 

@@ -50,7 +50,7 @@ type Config struct {
 	// to other programs.
 	LoadBalancerRanges []loadbalancer.Range
 	NoLoadBalancers    bool
-	// UnreachableSeconds is how long pods with a controller stay on a lost node by default.
+	// UnreachableSeconds is how long replicas that can run elsewhere stay on a lost node by default.
 	UnreachableSeconds int64
 	// SnapshotInterval is the time between two scheduled snapshots, of which the newest SnapshotKeep stay in SnapshotDir,
 	// by default the folder snapshots in DataDir. An interval of 0 makes none.

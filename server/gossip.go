@@ -8,17 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/gossip"
-	"github.com/holt-project/holt/internal/pki"
 )
-
-// agentPool shows the agents of the gossip pool to package nodehealth.
-type agentPool struct{ pool *gossip.Pool }
-
-func (p agentPool) Agents() []string { return p.pool.Names(pki.RoleAgent) }
-
-func (p agentPool) Ping(node string) bool { return p.pool.Ping(gossip.MemberName(pki.RoleAgent, node)) }
-
-func (p agentPool) Changed() <-chan struct{} { return p.pool.Changed() }
 
 // aliveNode reports whether gossip knows a live member of the role and name.
 func (s *server) aliveNode(role, name string) bool {

@@ -65,8 +65,9 @@ func (s *server) lead(ctx context.Context) {
 		<-ctx.Done()
 		return
 	}
-	agents := nodehealth.NewDetector(agentPool{s.pool})
+	agents, fencing := nodehealth.NewDetector(s.nodes), nodelifecycle.NewAgreement()
 	wg.Go(func() { agents.Run(ctx) })
+	wg.Go(func() { fencing.Run(ctx, s.nodes.fencingSupport) })
 	run := func(chain admission.Chain, loops ...controllers.Controller) {
 		w := writer.New(s.kinds, s.store.View, replicated{s.raft}, s.fields, writer.AdmitBy(chain, s.store.View)).WithDynamic(chain.Dynamic)
 		for _, c := range loops {
@@ -75,7 +76,8 @@ func (s *server) lead(ctx context.Context) {
 		}
 	}
 	// A lost node may be the node of a webhook. So the loops that handle lost nodes pass no webhook and no policy.
-	run(s.admission.Builtin(), nodehealth.New(agents, s.cfg.GossipPort, time.Now()), nodelifecycle.New(agents, s.cfg.UnreachableSeconds))
+	run(s.admission.Builtin(), nodehealth.New(agents, s.cfg.GossipPort, time.Now()), fencing.Controller(),
+		nodelifecycle.New(ctx, agents, s.nodes.confirm, s.cfg.UnreachableSeconds))
 	run(s.admission, workloadControllers(s.kinds, s.creds.AuthorityPEM)...)
 	run(s.admission, s.controllers()...)
 	run(s.admission, siteControllers(s)...)

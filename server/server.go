@@ -68,6 +68,7 @@ type server struct {
 	listener *listener.Listener
 	raft     *consensus.Server
 	pool     *gossip.Pool
+	nodes    agentPool
 	gateways gateway.Reader
 	// keys encrypt the Raft log and snapshots. keyring rotates them.
 	keys    *encryption.Holder
@@ -175,6 +176,7 @@ func (s *server) open() error {
 	if s.backups, err = newBackups(s, fingerprint); err != nil {
 		return errors.Join(err, s.pool.Close(), s.raft.Close(context.Background()), s.listener.Close())
 	}
+	s.nodes = newAgentPool(s.pool, s.raft)
 	s.kubeconfig = &adminKubeconfig{cfg: s.cfg, store: s.store, members: s.raft.Members}
 	s.agents = &agents{transport: transport(s.peer)}
 	s.services = serviceclient.New(s.store.View, s.agents)
@@ -212,6 +214,7 @@ func (s *server) serve(ctx context.Context) error {
 	defer cancel()
 	web := newHTTPServer(handler, s.listener.TLS(), s.cfg.Log)
 	defer web.cancelRequests()
+	web.http.ConnState = s.nodes.contacts.Track
 	renewal := &certificateRenewal{cfg: s.cfg, store: s.store, identity: s.identity, writeKubeconfig: s.kubeconfig.write}
 	member := &joiner{cfg: s.cfg, store: s.store, raft: s.raft, tls: s.client, serverURLs: s.serverURLs, writeFiles: s.writeFiles,
 		updateCertificate: renewal.matchConfig}

@@ -4,35 +4,45 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/fence"
 )
 
 const (
 	// interval is the pause between two renewals; several may fail before a pod dies.
 	interval = 2 * time.Second
-	// askTimeout is enough to find another server when one is silent.
-	askTimeout = 4 * time.Second
 	// renewTimeout bounds the call of a shim.
-	renewTimeout = time.Second
+	renewTimeout = 3 * time.Second
 	// retry is the pause after the servers have refused.
 	retry = 200 * time.Millisecond
 )
 
 // Config says what a Fence works with.
 type Config struct {
+	// Name is the node's.
+	Name string
 	// Node reads this agent's Node from the API, as it is: an answer from a cache would be worth nothing.
 	Node func(context.Context) (*corev1.Node, error)
-	// Pod reads a pod from the API in the same way.
+	// UpdateNode writes the Node if its resource version is current.
+	UpdateNode func(context.Context, *corev1.Node) error
+	// Pod reads a pod from the API in the same way as Node.
 	Pod func(ctx context.Context, namespace, name string) (*corev1.Pod, error)
-	// Pods are those of this node, all of them once Synced is closed.
+	// Pods are those of this node, Nodes are all Nodes, and Cached is one Node or nil. They come from caches, which are
+	// complete once all of Synced are closed.
 	Pods   func() []*corev1.Pod
-	Synced <-chan struct{}
+	Nodes  func() []*corev1.Node
+	Cached func(name string) *corev1.Node
+	Synced []<-chan struct{}
+	// Confirm asks a witness.
+	Confirm fence.Confirm
 	// Renew moves the time at which a pod dies; zero takes it away. A pod that does not run needs none.
 	Renew func(ctx context.Context, uid types.UID, until time.Duration) error
 	// Now is the time since the machine was started, sleep included.
@@ -41,48 +51,49 @@ type Config struct {
 
 // Fence asks for this node's pods whether they may run.
 type Fence struct {
-	cfg Config
-	log *slog.Logger
-
-	mu    sync.Mutex    // held while the servers are asked
-	asked time.Duration // when the last question was begun that was answered with yes; guarded by mu
-	told  bool          // that the servers do not answer; guarded by mu
+	cfg    Config
+	log    *slog.Logger
+	permit *permit
 
 	renewing sync.Mutex    // held while the shims are told
 	extended time.Duration // no pod dies before; guarded by renewing
-
-	// free are the pods that are known to have no time at which they die. It belongs to Run.
+	// free are the pods that are known to have no time at which they die; guarded by renewing.
 	free map[types.UID]bool
+
+	running atomic.Bool // the caches are complete
 }
 
 // New returns a Fence that has not asked yet.
-func New(cfg Config, log *slog.Logger) *Fence { return &Fence{cfg: cfg, log: log} }
+func New(cfg Config, log *slog.Logger) *Fence {
+	f := &Fence{cfg: cfg, log: log}
+	f.permit = &permit{cfg: cfg, log: log, synced: f.running.Load, asking: make(chan struct{}, 1), renewed: make(chan struct{}, 1)}
+	return f
+}
 
-// errLost is the servers' no.
-var errLost = errors.New("the cluster has given up this node; it is to report itself first")
+// fenced reports whether the pod needs a permit. Until all servers know the annotation of unfenced pods, a leader may
+// take any exclusive pod for dead.
+func (f *Fence) fenced(pod *corev1.Pod) bool {
+	return fence.Fenced(pod) || fence.Exclusive(pod) && !fence.Agreed(f.cfg.Cached(f.cfg.Name))
+}
 
 // Await waits until the pod may run, and returns until when: a time since the machine was started, or zero for a pod that
 // needs no permission.
 func (f *Fence) Await(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
-	if !fence.Exclusive(pod) {
-		return 0, nil
-	}
-	for {
-		asked, err := f.ask(ctx, interval)
+	for f.fenced(pod) {
+		asked, err := f.permit.askServers(ctx, interval)
 		if err == nil {
 			err = f.check(ctx, pod)
 		}
 		if err == nil {
 			return asked + fence.Term(pod), nil
 		}
-		pause := time.NewTimer(retry)
 		select {
-		case <-pause.C:
+		case <-time.After(retry):
 		case <-ctx.Done():
-			pause.Stop()
 			return 0, errors.Join(ctx.Err(), err)
 		}
 	}
+	return 0, nil
 }
 
 // check fails if the pod was replaced while the node was lost, which the agent may not have heard yet. It comes after the
@@ -97,55 +108,66 @@ func (f *Fence) check(ctx context.Context, pod *corev1.Pod) error {
 	return err
 }
 
-// Run renews what the node's pods were permitted, until ctx ends. They go on for as long as that was.
+// Run renews what the node's pods were permitted, until ctx ends. They go on for as long as that was. Servers, witnesses
+// and shims each have a goroutine, so none waits for a silent other.
 func (f *Fence) Run(ctx context.Context) {
-	select {
-	case <-f.cfg.Synced:
-	case <-ctx.Done():
+	if !client.AwaitAll(ctx, f.cfg.Synced...) {
 		return
 	}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
+	f.running.Store(true)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		f.whileFencing(ctx, interval, func() { _, _ = f.permit.askServers(ctx, 0) }) // it logs its error
+	})
+	wg.Go(func() { f.whileFencing(ctx, interval/2, func() { f.permit.askWitnesses(ctx) }) })
+	for ctx.Err() == nil {
 		f.renew(ctx)
 		select {
-		case <-tick.C:
+		case <-f.permit.renewed:
+		case <-time.After(interval + retry):
 		case <-ctx.Done():
-			return
 		}
 	}
 }
 
-// renew asks for all pods at once, and tells each one's shim.
+// whileFencing calls ask in every period in which the node has a fenced pod, until ctx ends.
+func (f *Fence) whileFencing(ctx context.Context, period time.Duration, ask func()) {
+	tick := time.NewTicker(period)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		if slices.ContainsFunc(f.cfg.Pods(), f.fenced) {
+			ask()
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// renew tells each pod's shim what the latest permit means for the pod.
 func (f *Fence) renew(ctx context.Context) {
 	f.renewing.Lock()
 	defer f.renewing.Unlock()
-	var exclusive bool
+	began, permitted := f.permit.latest()
 	until, free := map[*corev1.Pod]time.Duration{}, map[types.UID]bool{}
 	for _, pod := range f.cfg.Pods() {
-		switch {
-		case fence.Exclusive(pod):
-			until[pod], exclusive = fence.Term(pod), true
-		case f.free[pod.UID]:
+		switch at := max(began+fence.Term(pod), f.extended); {
+		case f.fenced(pod):
+			if permitted && at > f.cfg.Now() {
+				until[pod] = at
+			}
+		case f.free[pod.UID] && !fence.Exclusive(pod): // the shim of an exclusive pod may still start with a deadline
 			free[pod.UID] = true
 		default: // perhaps its StatefulSet has left it alone, now or while no agent was there
 			until[pod] = 0
 		}
 	}
-	f.free = free
-	if exclusive {
-		asked, err := f.ask(ctx, 0)
-		for pod, term := range until {
-			if term > 0 && err == nil {
-				until[pod] = max(asked+term, f.extended)
-			} else if term > 0 {
-				delete(until, pod)
-			}
-		}
-	}
 	for _, pod := range f.tell(ctx, until) {
 		free[pod.UID] = until[pod] == 0
 	}
+	f.free = free
 }
 
 // Extend lets the pods run through a restart of the agent. The caller has written fence.RestartAnnotation with this
@@ -156,7 +178,7 @@ func (f *Fence) Extend(ctx context.Context, began, downtime time.Duration) {
 	f.extended = began + downtime
 	until := map[*corev1.Pod]time.Duration{}
 	for _, pod := range f.cfg.Pods() {
-		if fence.Exclusive(pod) {
+		if f.fenced(pod) {
 			until[pod] = began + max(downtime, fence.Term(pod))
 		}
 	}
@@ -183,30 +205,4 @@ func (f *Fence) tell(ctx context.Context, until map[*corev1.Pod]time.Duration) [
 	}
 	shims.Wait()
 	return known
-}
-
-// ask returns when a question was begun that the servers have answered with yes: a new one, unless the last is younger
-// than fresh.
-func (f *Fence) ask(ctx context.Context, fresh time.Duration) (time.Duration, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	now := f.cfg.Now()
-	if f.asked > 0 && now-f.asked < fresh {
-		return f.asked, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	node, err := f.cfg.Node(ctx)
-	if err == nil && fence.Lost(node) {
-		err = errLost
-	}
-	if err != nil && !f.told {
-		f.log.Warn("pods that must not run twice end unless a server says soon that they may go on", "error", err)
-	}
-	f.told = err != nil
-	if err != nil {
-		return 0, err
-	}
-	f.asked = now
-	return now, nil
 }

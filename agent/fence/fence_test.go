@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/fence"
+	rules "github.com/holt-project/holt/internal/fence"
 )
 
 // world is a node whose pods die when their time is up, in virtual time.
@@ -24,6 +25,7 @@ type world struct {
 	mu     sync.Mutex // guards what follows
 	ready  corev1.ConditionStatus
 	cut    bool
+	agreed string
 	stored types.UID // of the pod that has the name db-0 now
 	pods   []*corev1.Pod
 	until  map[types.UID]time.Duration
@@ -58,9 +60,12 @@ func (w *world) list() (pods []*corev1.Pod) {
 func (w *world) now() time.Duration { return time.Since(w.begun) }
 
 func (w *world) fence() *fence.Fence {
-	synced := make(chan struct{})
-	close(synced)
-	return fence.New(fence.Config{Now: w.now, Synced: synced, Pods: w.list,
+	return fence.New(fence.Config{Now: w.now, Pods: w.list,
+		Cached: func(string) *corev1.Node {
+			n := &corev1.Node{}
+			w.set(func() { n.Annotations = map[string]string{rules.AgreedAnnotation: w.agreed} })
+			return n
+		},
 		Node: func(ctx context.Context) (*corev1.Node, error) {
 			select {
 			case <-time.After(w.slow):
@@ -165,6 +170,32 @@ func TestAPodThatIsLeftAloneLives(t *testing.T) {
 		synctest.Wait()
 		if at := w.dies("db-0"); at != 0 {
 			t.Errorf("it is to die at %s", at)
+		}
+	})
+}
+
+// An older leader would take the pod for dead, so its annotation counts only while all servers know it.
+func TestAnUnfencedPod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		w.pods[0].Annotations = map[string]string{rules.UnfencedAnnotation: "BoundToNode"}
+		f := w.fence()
+		go f.Run(t.Context())
+		for i, step := range []struct {
+			change func()
+			fenced bool
+		}{
+			{func() {}, true},
+			{func() { w.agreed, w.cut = rules.Version, true }, false},
+			{func() { w.until["db-0"] = time.Hour }, false}, // a shim that started with an earlier answer of Await
+			{func() { w.agreed, w.cut = "", false }, true},
+		} {
+			w.set(step.change)
+			time.Sleep(5 * time.Second)
+			until, err := f.Await(t.Context(), w.pods[0])
+			if at := w.dies("db-0"); err != nil || (at > 0) != step.fenced || (until > 0) != step.fenced {
+				t.Errorf("step %d: it dies at %s, and may start until %s: %v", i, at, until, err)
+			}
 		}
 	})
 }

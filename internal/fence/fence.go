@@ -11,6 +11,9 @@ import (
 // without a server: nobody takes their pods for dead.
 const Annotation = "holt.dev/fences-pods"
 
+// Version is the value of Annotation for agents that know unfenced pods and witnesses. Earlier releases write "true".
+const Version = "2"
+
 const (
 	// least is the shortest term: a change of leader, a restart of a server and a busy machine fit into it.
 	least = 10 * time.Second

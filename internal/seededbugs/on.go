@@ -17,6 +17,10 @@ func Enable(name string) error {
 	if name == "" {
 		return nil
 	}
+	if bug, ok := Fencing[name]; ok {
+		enabled = bug
+		return nil
+	}
 	for _, known := range All {
 		if known.Name == name {
 			enabled = known.Bug

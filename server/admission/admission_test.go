@@ -301,7 +301,7 @@ func TestDefaultTolerations(t *testing.T) {
 	if len(got) != 2 || got[0] != forever || got[1].Key != corev1.TaintNodeUnreachable || *got[1].TolerationSeconds != 300 {
 		t.Errorf("a pod without a controller: %+v", got)
 	}
-	pod.Spec.Tolerations, pod.OwnerReferences = got[:1], []metav1.OwnerReference{{Controller: new(true)}}
+	pod.Spec.Tolerations, pod.OwnerReferences = got[:1], []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Controller: new(true)}}
 	if err := admission.DefaultTolerations(5)(t.Context(), a); err != nil || *pod.Spec.Tolerations[1].TolerationSeconds != 5 {
 		t.Errorf("a pod with a controller: %+v, %v", pod.Spec.Tolerations, err)
 	}

@@ -5,16 +5,13 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/server/failover"
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// kubernetesTolerationSeconds is the default of Kubernetes' DefaultTolerationSeconds.
-const kubernetesTolerationSeconds = 300
-
 // DefaultTolerations returns the step that bounds how long a new pod stays on a lost node, unless the pod has its own
-// tolerations for that. A pod with a controller gets seconds. Nothing replaces other pods, so they get 300 s at least.
+// tolerations for that. A replica of one of Holt's controllers gets seconds, and other pods get 300 s at least.
 // An update that leaves these tolerations out keeps the stored ones, whatever the default was when the pod was created.
 func DefaultTolerations(seconds int64) Step {
 	return func(_ context.Context, a *Attributes) error {
@@ -24,13 +21,17 @@ func DefaultTolerations(seconds int64) Step {
 		}
 		if old, ok := a.Old.(*corev1.Pod); ok {
 			keepDefaultTolerations(pod, old)
+			failover.MarkOwn(pod, old, seconds)
 			return nil
+		}
+		if !a.Mutated { // after a webhook the step runs again, and finds its own tolerations
+			failover.MarkOwn(pod, nil, seconds)
 		}
 		for _, key := range []string{corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable} {
 			if !tolerates(pod, key) {
 				s := seconds
-				if metav1.GetControllerOfNoCopy(pod) == nil {
-					s = max(s, kubernetesTolerationSeconds)
+				if !failover.Replica(pod) {
+					s = max(s, failover.KubernetesSeconds)
 				}
 				pod.Spec.Tolerations = append(pod.Spec.Tolerations, corev1.Toleration{
 					Key: key, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute, TolerationSeconds: &s,
@@ -45,7 +46,7 @@ func DefaultTolerations(seconds int64) Step {
 // keepDefaultTolerations restores the stored tolerations that have the form of a default, unless the pod has them.
 func keepDefaultTolerations(pod, old *corev1.Pod) {
 	for _, t := range old.Spec.Tolerations {
-		lostNode := (t.Key == corev1.TaintNodeNotReady || t.Key == corev1.TaintNodeUnreachable) && t.Effect == corev1.TaintEffectNoExecute
+		lostNode := failover.HealthTaint(t.Key) && t.Effect == corev1.TaintEffectNoExecute
 		pressure := t.Key == corev1.TaintNodeMemoryPressure && t.Effect == corev1.TaintEffectNoSchedule
 		if (lostNode || pressure) && t.Operator == corev1.TolerationOpExists &&
 			!slices.ContainsFunc(pod.Spec.Tolerations, func(own corev1.Toleration) bool { return own.MatchToleration(&t) }) {

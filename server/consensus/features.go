@@ -9,11 +9,16 @@ import (
 // Feature names a rule that takes effect only when all servers know it. The names are on the wire and never change.
 type Feature string
 
-// FencingByNode is the rule that a Node's annotation lists the pods that its agent does not fence.
-const FencingByNode Feature = "fencing-by-node"
+// FencingWitnesses is the rule that a leader takes only fenced pods for dead, and asks their node's witnesses first.
+const FencingWitnesses Feature = "fencing-witnesses"
 
 // features are the features of this build.
-var features = []Feature{FencingByNode}
+var features = []Feature{FencingWitnesses}
+
+// Knows reports whether the server has the feature.
+func (h *Health) Knows(feature Feature) bool {
+	return slices.Contains(h.capabilities().Features, feature)
+}
 
 // AllKnow fails with ErrIncompatible unless every member answers and reports the feature.
 func (s *Server) AllKnow(ctx context.Context, feature Feature) error {
@@ -22,7 +27,7 @@ func (s *Server) AllKnow(ctx context.Context, feature Feature) error {
 		case m.Health == nil:
 			return fmt.Errorf("%w: server %s does not answer and may not know %s: start it, or remove it with holt member remove",
 				ErrIncompatible, m.Name, feature)
-		case !slices.Contains(m.Health.capabilities().Features, feature):
+		case !m.Health.Knows(feature):
 			return fmt.Errorf("%w: server %s does not know %s: upgrade it first", ErrIncompatible, m.Name, feature)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/fence"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -35,7 +36,10 @@ func pod() *Kind {
 		Prepare: specified[*corev1.Pod]{
 			spec:  func(p *corev1.Pod) any { return &p.Spec },
 			start: startPod,
-			keep:  func(p, old *corev1.Pod) { p.Status = old.Status },
+			keep: func(p, old *corev1.Pod) {
+				p.Status = old.Status
+				fence.KeepUnfenced(p, old)
+			},
 		}.prepare,
 		Warnings:       warn(warnings.Pod),
 		Validate:       validatePod,
@@ -124,9 +128,11 @@ func podGrace(obj fsm.Value) int64 {
 func podStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresource {
 	sub := statusOf(gvk, newBody, takePodStatus)
 	sub.Meta = func(obj fsm.Value, body metav1.Object) {
-		owners := obj.GetOwnerReferences()
-		takeMeta(obj, body)
-		obj.SetOwnerReferences(owners)
+		pod := obj.(*corev1.Pod)
+		old := *pod
+		takeMeta(pod, body)
+		pod.OwnerReferences = old.OwnerReferences
+		fence.KeepUnfenced(pod, &old)
 	}
 	return sub
 }

@@ -25,6 +25,8 @@ type Members interface {
 	// Agent reports whether the node's agent is alive, and since when it has been alive or lost. The time is zero for an
 	// agent that this leader has never seen.
 	Agent(node string) (alive bool, since time.Time)
+	// OnlyHeardSince returns since when a live agent reaches a server and answers no gossip. It is zero for other agents.
+	OnlyHeardSince(node string) time.Time
 	// ImpairedAt returns when this server last could not judge nodes: it was paused, or lost most agents at once.
 	ImpairedAt() time.Time
 	// Changed is closed when an agent comes or goes.
@@ -76,10 +78,7 @@ func (h planner) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Pla
 		return p
 	}
 	switch graceEnds := later(restartEnds, h.graceEnds(v, node, since, reported)); {
-	case alive && slices.ContainsFunc(node.Status.Conditions, aboutGossip):
-		next := node.DeepCopy()
-		next.Status.Conditions = slices.DeleteFunc(next.Status.Conditions, aboutGossip)
-		p.UpdateStatus("nodes", next)
+	case alive && h.reportGossip(&p, node, now):
 		return p
 	case alive:
 		showLease(&p, v, node, now)
@@ -132,17 +131,41 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
+// reportGossip adds or removes the condition about gossip of a live node. It reports whether it has changed the node.
+func (h planner) reportGossip(p *controllers.Plan, node *corev1.Node, now time.Time) bool {
+	since, reported := h.members.OnlyHeardSince(node.Name), slices.ContainsFunc(node.Status.Conditions, aboutGossip)
+	if since.IsZero() != reported {
+		return false
+	}
+	if at := since.Add(joinGrace); now.Before(at) { // a busy machine answers again by then
+		p.At(at)
+		return false
+	}
+	next := node.DeepCopy()
+	if reported {
+		next.Status.Conditions = slices.DeleteFunc(next.Status.Conditions, aboutGossip)
+	} else {
+		next.Status.Conditions = append(next.Status.Conditions, h.gossipBlocked(metav1.NewTime(now.Truncate(time.Second))))
+	}
+	p.UpdateStatus("nodes", next)
+	return true
+}
+
+func (h planner) gossipBlocked(at metav1.Time) corev1.NodeCondition {
+	return corev1.NodeCondition{
+		Type: gossipUnavailable, Status: corev1.ConditionTrue, Reason: "GossipBlocked", LastTransitionTime: at, LastHeartbeatTime: at,
+		Message: fmt.Sprintf("The agent reaches the API, but gossip does not get through. Open port %d, TCP and UDP, "+
+			"between all machines, and %d on machines that are server and agent.", h.gossipPort, h.gossipPort+1),
+	}
+}
+
 // markLost sets Ready to Unknown. If the agent has reached the API since gossip missed it, a condition names the ports.
 func (h planner) markLost(p *controllers.Plan, node *corev1.Node, reachesAPI bool, now time.Time) {
 	next := node.DeepCopy()
 	at := metav1.NewTime(now.Truncate(time.Second))
 	setUnknown(next, at)
 	if reachesAPI && !slices.ContainsFunc(node.Status.Conditions, aboutGossip) {
-		next.Status.Conditions = append(next.Status.Conditions, corev1.NodeCondition{
-			Type: gossipUnavailable, Status: corev1.ConditionTrue, Reason: "GossipBlocked", LastTransitionTime: at, LastHeartbeatTime: at,
-			Message: fmt.Sprintf("The agent reaches the API, but gossip does not get through. Open port %d, TCP and UDP, "+
-				"between all machines, and %d on machines that are server and agent.", h.gossipPort, h.gossipPort+1),
-		})
+		next.Status.Conditions = append(next.Status.Conditions, h.gossipBlocked(at))
 	}
 	p.UpdateStatus("nodes", next)
 	p.Report("nodes", node, corev1.EventTypeNormal, "NodeNotReady", "Node "+node.Name+" status is now: NodeNotReady")

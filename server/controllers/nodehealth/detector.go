@@ -2,6 +2,7 @@ package nodehealth
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -17,9 +18,9 @@ const (
 	stalledAfter = 3 * time.Second
 	// recentLoss is how long a lost agent is still pinged, and counts as lost together with the next agent.
 	recentLoss = 30 * time.Second
-	// witnesses is the number of other agents that are pinged to test the network, each witnessTries times at most.
-	witnesses    = 16
-	witnessTries = 4
+	// sampleSize is the number of other agents that are pinged to test the network, each sampleTries times at most.
+	sampleSize  = 16
+	sampleTries = 4
 )
 
 // Pool is the gossip pool, reduced to its agents.
@@ -28,18 +29,22 @@ type Pool interface {
 	Agents() []string
 	// Ping asks the agent's process directly, and reports within 250 ms whether it has answered.
 	Ping(node string) bool
+	// Heard reports within 250 ms whether any server has lately received something from the agent.
+	Heard(node string) bool
 	// Changed is closed when an agent comes or goes.
 	Changed() <-chan struct{}
 }
 
-// Detector checks gossip's verdicts with pings of its own. It serves for one term of a leader, so it knows nothing of
-// the time before. Its methods may be called by any goroutine, Run by one.
+// Detector checks gossip's verdicts with pings of its own, and with what the servers have heard. It serves for one term
+// of a leader, so it knows nothing of the time before. Its methods may be called by any goroutine, Run by one.
 type Detector struct {
 	pool Pool
 
 	mu        sync.Mutex
 	alive     map[string]time.Time // since when, by node
 	lost      map[string]time.Time // since when, by node
+	onlyHeard map[string]time.Time // since when a live agent answers no ping, by node
+	asked     map[string]time.Time // when Agent last found a node not alive
 	impaired  time.Time
 	lastRound time.Time
 	changed   chan struct{}
@@ -48,7 +53,7 @@ type Detector struct {
 // NewDetector returns a detector that knows the agents that are in the pool now.
 func NewDetector(pool Pool) *Detector {
 	d := &Detector{pool: pool, alive: map[string]time.Time{}, lost: map[string]time.Time{},
-		lastRound: time.Now(), changed: make(chan struct{})}
+		onlyHeard: map[string]time.Time{}, asked: map[string]time.Time{}, lastRound: time.Now(), changed: make(chan struct{})}
 	d.round()
 	return d
 }
@@ -66,26 +71,32 @@ func (d *Detector) Run(ctx context.Context) {
 	}
 }
 
-// round pings the agents that gossip has given up. The witnesses are pinged first: if the network comes back in between,
+// round pings the agents that gossip has given up. A sample of the others is pinged first: if the network comes back in between,
 // the missing agent answers too.
 func (d *Detector) round() {
 	listed := d.pool.Agents()
-	missing, anyNew := d.missing(sets.New(listed...))
+	missing, others, anyNew := d.missing(sets.New(listed...))
 	silentOthers := 0
 	if anyNew && len(listed) > 0 {
 		rand.Shuffle(len(listed), func(i, j int) { listed[i], listed[j] = listed[j], listed[i] })
-		sample := listed[:min(witnesses, len(listed))]
-		_, silent := d.ping(sample, witnessTries)
+		sample := listed[:min(sampleSize, len(listed))]
+		_, silent := ask(sample, sampleTries, d.pool.Ping)
 		silentOthers = len(silent) * len(listed) / len(sample)
 	}
-	answering, silent := d.ping(missing, 1)
+	var heard []string
+	var servers sync.WaitGroup
+	servers.Go(func() { heard, _ = ask(slices.Concat(missing, others), 1, d.pool.Heard) })
+	answering, silent := ask(missing, 1, d.pool.Ping)
+	servers.Wait()
+	onlyHeard := sets.New(heard...).Delete(answering...)
+	silent = slices.DeleteFunc(silent, onlyHeard.Has)
 	allSilent := len(silent) + silentOthers
-	d.record(slices.Concat(listed, answering), silent, allSilent > 1 && 2*allSilent > len(listed)+len(missing))
+	d.record(slices.Concat(listed, answering), onlyHeard, silent, allSilent > 1 && 2*allSilent > len(listed)+len(missing))
 }
 
 // missing returns the agents that gossip does not list and that were alive lately. anyNew says that one of them still
-// counts as alive.
-func (d *Detector) missing(listed sets.Set[string]) (nodes []string, anyNew bool) {
+// counts as alive. others are further nodes that the controllers have asked about, because their Nodes have changed.
+func (d *Detector) missing(listed sets.Set[string]) (nodes, others []string, anyNew bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for node := range d.alive {
@@ -98,17 +109,25 @@ func (d *Detector) missing(listed sets.Set[string]) (nodes []string, anyNew bool
 			nodes = append(nodes, node)
 		}
 	}
-	return nodes, anyNew
+	known := listed.Clone().Insert(nodes...)
+	for node, at := range d.asked {
+		if time.Since(at) > joinGrace {
+			delete(d.asked, node)
+		} else if !known.Has(node) {
+			others = append(others, node)
+		}
+	}
+	return nodes, others, anyNew
 }
 
-// ping asks all nodes at once.
-func (d *Detector) ping(nodes []string, tries int) (answering, silent []string) {
+// ask asks about all nodes at once.
+func ask(nodes []string, tries int, answers func(node string) bool) (answering, silent []string) {
 	answered := make([]bool, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
 			for try := 0; try < tries && !answered[i]; try++ {
-				answered[i] = d.pool.Ping(node)
+				answered[i] = answers(node)
 			}
 		})
 	}
@@ -123,16 +142,20 @@ func (d *Detector) ping(nodes []string, tries int) (answering, silent []string) 
 	return answering, silent
 }
 
-func (d *Detector) record(alive, silent []string, mostAreSilent bool) {
+func (d *Detector) record(alive []string, onlyHeard sets.Set[string], silent []string, mostAreSilent bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
+	before := sets.KeySet(d.onlyHeard)
+	maps.DeleteFunc(d.onlyHeard, func(node string, _ time.Time) bool { return !onlyHeard.Has(node) })
+	move(onlyHeard.UnsortedList(), nil, d.onlyHeard, now)
+	alive = append(alive, onlyHeard.UnsortedList()...)
 	came, went := move(alive, d.lost, d.alive, now), move(silent, d.alive, d.lost, now)
 	if went && mostAreSilent || now.Sub(d.lastRound) > stalledAfter {
 		d.impaired = now
 	}
 	d.lastRound = now
-	if came || went {
+	if came || went || !before.Equal(onlyHeard) {
 		close(d.changed)
 		d.changed = make(chan struct{})
 	}
@@ -156,7 +179,15 @@ func (d *Detector) Agent(node string) (alive bool, since time.Time) {
 	if since, alive := d.alive[node]; alive {
 		return true, since
 	}
+	d.asked[node] = time.Now()
 	return false, d.lost[node]
+}
+
+// OnlyHeardSince implements Members.
+func (d *Detector) OnlyHeardSince(node string) time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.onlyHeard[node]
 }
 
 // ImpairedAt implements Members.

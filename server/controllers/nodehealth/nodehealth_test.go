@@ -18,8 +18,8 @@ import (
 
 // pool is gossip as the test wants it.
 type pool struct {
-	alive, seen map[string]bool
-	lost        time.Time
+	alive, seen     map[string]bool
+	lost, onlyHeard time.Time
 }
 
 func (p *pool) Agent(n string) (bool, time.Time) {
@@ -29,8 +29,9 @@ func (p *pool) Agent(n string) (bool, time.Time) {
 	return p.alive[n], p.lost
 }
 
-func (p *pool) ImpairedAt() time.Time    { return time.Time{} }
-func (p *pool) Changed() <-chan struct{} { return nil }
+func (p *pool) OnlyHeardSince(string) time.Time { return p.onlyHeard }
+func (p *pool) ImpairedAt() time.Time           { return time.Time{} }
+func (p *pool) Changed() <-chan struct{}        { return nil }
 
 type world struct {
 	*ct.Cluster
@@ -206,6 +207,23 @@ func TestGossipAndAgentDisagree(t *testing.T) {
 	w.settle()
 	if c := w.node().Status.Conditions; len(c) != 1 {
 		t.Errorf("conditions %v after gossip got through", c)
+	}
+}
+
+// A firewall drops the gossip of an agent that the servers hear. Its node stays ready, and names the port.
+func TestAgentThatIsOnlyHeard(t *testing.T) {
+	w := newWorld(t)
+	w.pool.onlyHeard = w.Now
+	for _, want := range []int{1, 2} {
+		w.want(corev1.ConditionTrue)
+		if c := w.node().Status.Conditions; len(c) != want || want == 2 && !strings.Contains(c[1].Message, "port 7946") {
+			t.Fatalf("conditions %v", c)
+		}
+		w.Now = w.Now.Add(10 * time.Second)
+	}
+	w.pool.onlyHeard = time.Time{}
+	if w.settle(); len(w.node().Status.Conditions) != 1 {
+		t.Errorf("conditions %v after gossip got through", w.node().Status.Conditions)
 	}
 }
 

@@ -32,6 +32,8 @@ type outage struct {
 	silent []span
 	// rumour is when gossip misses node 0 although it answers.
 	rumour span
+	// heard is when a server hears node 0 although it is silent in gossip.
+	heard span
 	// paused is when the leader's process does not run. With newLeader, a new term begins at its end.
 	paused    span
 	newLeader bool
@@ -42,21 +44,24 @@ type outage struct {
 }
 
 var outages = map[string]outage{
-	"the only agent is away for 12 s":           {silent: []span{{0, 12}}},
-	"the only agent is away for 6 minutes":      {silent: []span{{0, 360}}},
-	"the only server is cut off from 2 nodes":   {silent: []span{{0, 12}, {0, 12}}},
-	"the only server is cut off from 5 nodes":   {silent: slices.Repeat([]span{{0, 12}}, 5)},
-	"the server is cut off for 6 minutes":       {silent: slices.Repeat([]span{{0, 360}}, 3)},
-	"a server with an agent is cut off":         {silent: []span{{0, 25}, {0, 25}, {}}},
-	"the nodes come back one after the other":   {silent: []span{{0, 100}, {0, 106}, {0, 112}}},
-	"a cut ends just as the first node is lost": {silent: []span{{0, 3.6}, {0, 3.6}}},
-	"gossip spreads an old rumour":              {silent: []span{{}, {}}, rumour: span{0, 20}},
-	"an agent is restarted and reports late":    {silent: []span{{0, 3.9}, {}}, slowReport: 20},
-	"the server is paused":                      {silent: []span{{0, 20}, {0, 24}}, paused: span{0, 20}},
-	"the server is paused just after a loss":    {silent: []span{{0, 26}, {}}, paused: span{4.5, 20}},
-	"the server is restarted":                   {silent: []span{{0, 20}, {0, 28}}, paused: span{0, 20}, newLeader: true},
-	"a new leader finds an old taint":           {silent: []span{{0, 28}, {}}, paused: span{4.5, 20}, newLeader: true},
+	"the only agent is away for 12 s":            {silent: []span{{0, 12}}},
+	"the only agent is away for 6 minutes":       {silent: []span{{0, 360}}},
+	"the only server is cut off from 2 nodes":    {silent: []span{{0, 12}, {0, 12}}},
+	"the only server is cut off from 5 nodes":    {silent: slices.Repeat([]span{{0, 12}}, 5)},
+	"the server is cut off for 6 minutes":        {silent: slices.Repeat([]span{{0, 360}}, 3)},
+	"a server with an agent is cut off":          {silent: []span{{0, 25}, {0, 25}, {}}},
+	"the nodes come back one after the other":    {silent: []span{{0, 100}, {0, 106}, {0, 112}}},
+	"a cut ends just as the first node is lost":  {silent: []span{{0, 3.6}, {0, 3.6}}},
+	"gossip spreads an old rumour":               {silent: []span{{}, {}}, rumour: span{0, 20}},
+	"an agent is restarted and reports late":     {silent: []span{{0, 3.9}, {}}, slowReport: 20},
+	"the server is paused":                       {silent: []span{{0, 20}, {0, 24}}, paused: span{0, 20}},
+	"the server is paused just after a loss":     {silent: []span{{0, 26}, {}}, paused: span{4.5, 20}},
+	"the server is restarted":                    {silent: []span{{0, 20}, {0, 28}}, paused: span{0, 20}, newLeader: true},
+	"a new leader finds an old taint":            {silent: []span{{0, 28}, {}}, paused: span{4.5, 20}, newLeader: true},
+	"a busy agent misses its pings":              {silent: []span{{0, 60}, {}}, heard: span{0, never}},
+	"a new leader never sees an agent in gossip": {silent: []span{{0, never}, {}}, heard: span{0, never}, paused: span{10, 11}, newLeader: true},
 
+	"a busy agent dies":                 {silent: []span{{0, 100}, {}}, heard: span{0, 20}, evicted: map[string]span{"replica-0": {21, 24}, "stateful-0": {31, 34}}},
 	"one of two nodes is away for 12 s": {silent: []span{{0, 12}, {}}, evicted: map[string]span{"replica-0": {4, 7}}},
 	"one of three nodes dies": {silent: []span{{0, never}, {}, {}},
 		evicted: map[string]span{"replica-0": {4, 7}, "stateful-0": {14, 17}, "bare-0": {302, 306}}},
@@ -123,6 +128,8 @@ func (s *scenario) Ping(node string) bool {
 	return true
 }
 
+func (s *scenario) Heard(node string) bool { return node == "0" && s.heard.has(s.second()) }
+
 func (s *scenario) Changed() <-chan struct{} { return nil }
 
 // run returns when each evicted pod was evicted.
@@ -136,7 +143,7 @@ func (s *scenario) run(t *testing.T) map[string]float64 {
 		defer cancel()
 		go detector.Run(ctx)
 		// The evicting loop comes first, so that it sees a ready node with its old taints.
-		loops := c.Loops(nodelifecycle.New(detector, 2), nodehealth.New(detector, 7946, time.Now()))
+		loops := c.Loops(nodelifecycle.New(ctx, detector, nil, 2), nodehealth.New(detector, 7946, time.Now()))
 		for ; s.second() < end; time.Sleep(500 * time.Millisecond) {
 			synctest.Wait()
 			if c.Now = time.Now(); s.paused.has(s.second()) {

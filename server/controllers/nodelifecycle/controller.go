@@ -1,6 +1,7 @@
 package nodelifecycle
 
 import (
+	"context"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -10,17 +11,25 @@ import (
 	"github.com/holt-project/holt/internal/fence"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/failover"
 )
 
 // allNodes is the key of the plan that observes whether any node is ready.
 var allNodes = fsm.Key{Resource: "nodes"}
 
-// New returns the controller for one term. defaultSeconds is the toleration that admission gives pods with a controller.
-func New(members Members, defaultSeconds int64) controllers.Controller {
-	l := &lifecycle{outages: outages{members: members}, defaultSeconds: defaultSeconds}
+const (
+	// recheckInterval is how often a fenced pod is checked again, because other nodes may have lost a label or gone.
+	recheckInterval = 30 * time.Second
+	// reportAfter is how long the witnesses may take before an Event says that they are missing.
+	reportAfter = 10 * time.Second
+)
+
+// New returns the controller for one term. defaultSeconds is the toleration that admission gives replicas.
+func New(term context.Context, members Members, confirm fence.Confirm, defaultSeconds int64) controllers.Controller {
+	l := &lifecycle{losses: losses{term: term, confirm: confirm}, outages: outages{members: members}, defaultSeconds: defaultSeconds}
 	return controllers.Controller{
 		Name:  "node-lifecycle-controller",
-		Begin: l.silent.Forget,
+		Begin: l.losses.forget,
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			"pods":  controllers.Self,
 			"nodes": l.podsOn,
@@ -29,15 +38,15 @@ func New(members Members, defaultSeconds int64) controllers.Controller {
 	}
 }
 
-// lifecycle remembers which nodes are silent.
+// lifecycle remembers which nodes are lost.
 type lifecycle struct {
-	silent         podutil.Silence
+	losses         losses
 	outages        outages
 	defaultSeconds int64
 }
 
 func (l *lifecycle) podsOn(v fsm.View, node *fsm.Object) []fsm.Key {
-	l.silent.Hear(node.Value.(*corev1.Node))
+	l.losses.hear(node.Value.(*corev1.Node))
 	keys := []fsm.Key{allNodes}
 	for o := range v.ByIndex("pods", "node", node.Name) {
 		keys = append(keys, o.Key)
@@ -57,11 +66,16 @@ func (l *lifecycle) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	}
 	pod := stored.Value.(*corev1.Pod)
 	node, found := nodeOf(v, pod)
+	if fence.Fenced(pod) {
+		p.At(now.Add(recheckInterval))
+	}
 	switch {
 	case !found: // yet, or any more: those are for garbage collection
+	case fence.Fenced(pod) && !failover.Movable(v, pod, node):
+		unfence(&p, pod)
 	case fence.Lost(node) && podutil.Ready(pod):
 		markNotReady(&p, pod, now) // one object is changed once in a plan; the next one may evict it
-	case fence.Lost(node) && fence.Exclusive(pod) && node.Annotations[fence.Annotation] != "":
+	case fence.Lost(node) && fence.Fenced(pod) && node.Annotations[fence.Annotation] != "":
 		l.replace(v, &p, pod, node, now)
 	default:
 		l.evict(v, &p, pod, node, now)
@@ -103,11 +117,23 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 	}
 }
 
-// replace frees the name of a pod that must not run twice, once no process of it is left. Until then it stays as it is: its
-// node may come back, and it goes on.
+// replace frees the name of a fenced pod, once no process of it is left. Until then it stays as it is: its node may come
+// back, and it goes on. Without the witnesses the pod is evicted like an unfenced pod.
 func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, now time.Time) {
-	dead, _ := l.silent.Dead(v, pod, now)
-	if at := later(dead, l.outages.holdUntil(v, node, now)); now.Before(at) {
+	loss, hold := l.losses.of(node, now), l.outages.holdUntil(v, node, now)
+	if loss.confirmed.IsZero() {
+		p.At(loss.nextLook(now))
+		if at := later(loss.noticed.Add(reportAfter), hold); now.Before(at) {
+			p.At(at)
+		} else if !loss.reported {
+			loss.reported = true
+			p.Record("nodes", node, corev1.EventTypeWarning, "LossNotConfirmed", "The node's pods of StatefulSets may still run and are not "+
+				"replaced, because too few other nodes answer. If the machine is off, taint it with "+corev1.TaintNodeOutOfService+":NoExecute")
+		}
+		l.evict(v, p, pod, node, now)
+		return
+	}
+	if at := later(loss.confirmed.Add(fence.Dead(pod)), hold); now.Before(at) {
 		p.At(at)
 		return
 	}
@@ -116,16 +142,32 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 		"Deleting pod from node "+node.Name+", which has ended it by itself")
 }
 
+// unfence tells the agent and all later leaders that ending the pod would not help, because nothing could replace it.
+func unfence(p *controllers.Plan, pod *corev1.Pod) {
+	reason := "BoundToNode"
+	if !failover.Replica(pod) {
+		reason = "ForeignController"
+	}
+	next := pod.DeepCopy()
+	metav1.SetMetaDataAnnotation(&next.ObjectMeta, fence.UnfencedAnnotation, reason)
+	p.Update("pods", next)
+}
+
+// quick reports whether an eviction leads to a replacement at once. An exclusive pod needs its node for that.
+func quick(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
+	return (!fence.Exclusive(pod) || fence.Fenced(pod) && !fence.Lost(node)) && failover.Movable(v, pod, node)
+}
+
 // toleratedUntil returns when the pod must leave its node. It reports false if the pod may stay for ever.
 func (l *lifecycle) toleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, now time.Time) (deadline time.Time, evicted bool) {
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
-		outdated := healthTaint(taint.Key) && ready(node) || taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node)
+		outdated := failover.HealthTaint(taint.Key) && ready(node) || taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node)
 		if taint.Effect != corev1.TaintEffectNoExecute || outdated { // package nodehealth is about to remove an outdated taint
 			continue
 		}
-		at, forever := tolerates(pod, taint, l.defaultSeconds, now)
-		if healthTaint(taint.Key) {
+		at, forever := tolerates(pod, taint, l.defaultSeconds, quick(v, pod, node), now)
+		if failover.HealthTaint(taint.Key) {
 			at = later(at, l.outages.holdUntil(v, node, now))
 		}
 		if !forever && (!evicted || at.Before(deadline)) {

@@ -1,6 +1,7 @@
 package nodelifecycle_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/fence"
+	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 	"github.com/holt-project/holt/server/controllers/podutil"
@@ -29,12 +31,17 @@ func newWorld(t *testing.T, tolerations ...corev1.Toleration) *world {
 	p := ct.Pod("p", nil)
 	p.Spec.NodeName, p.Spec.Tolerations = "n1", tolerations
 	c.Create(p)
-	w := &world{c, t, c.Loop(nodelifecycle.New(noGossip{}, 2)), c.Kubelet("")}
+	w := &world{c, t, c.Loop(newController(t)), c.Kubelet("")}
 	w.k.Work()
 	w.k.Slow = true
 	w.settle()
 	w.Now = w.Now.Add(time.Minute) // the leader is not new any more
 	return w
+}
+
+// newController has witnesses that never answer.
+func newController(t *testing.T) controllers.Controller {
+	return nodelifecycle.New(t.Context(), noGossip{}, func(context.Context, string, string) bool { return false }, 2)
 }
 
 // noGossip has never seen an agent. TestOutages of package nodehealth runs this controller with the real detector.
@@ -171,17 +178,14 @@ func TestLostNodeTakesItsPodsOutOfService(t *testing.T) {
 	}
 }
 
-// lose has the pod belong to a StatefulSet, and the node fence its pods, and takes the node away.
-func (w *world) lose(fences bool) {
-	ct.Edit(w.Cluster, "p", func(p *corev1.Pod) {
-		p.OwnerReferences = []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: "db", UID: "db", Controller: ptr.To(true)}}
-	})
-	if fences {
-		ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Annotations = map[string]string{fence.Annotation: "true"} })
-	}
+// lose takes the node of a StatefulSet's pod away. fences is the node's annotation.
+func lose(t *testing.T, fences string) *world {
+	w := with(t, twoNodes, stateful)
+	ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Annotations[fence.Annotation] = fences })
 	w.condition("n1", corev1.ConditionUnknown)
 	w.taint(ptr.To(metav1.NewTime(w.Now)))
 	w.settle()
+	return w
 }
 
 func (w *world) there() bool {
@@ -191,8 +195,7 @@ func (w *world) there() bool {
 
 // The name of a StatefulSet's pod is free when its node must have ended it, and not before.
 func TestPodThatMustNotRunTwice(t *testing.T) {
-	w := newWorld(t)
-	w.lose(true)
+	w := lose(t, "true")
 	pod := ct.Get[*corev1.Pod](w.Cluster, "p")
 	dead := w.Now.Add(fence.Dead(pod))
 	if pod.DeletionTimestamp != nil || !w.loop.Next().Equal(dead) {
@@ -217,10 +220,9 @@ func TestPodThatMustNotRunTwice(t *testing.T) {
 
 // A new leader does not know what the one before has seen.
 func TestANewLeaderCountsAnew(t *testing.T) {
-	w := newWorld(t)
-	w.lose(true)
+	w := lose(t, "true")
 	w.Now = w.loop.Next().Add(-time.Second)
-	w.loop = w.Loop(nodelifecycle.New(noGossip{}, 2))
+	w.loop = w.Loop(newController(t))
 	w.settle()
 	w.Now = w.Now.Add(2 * time.Second)
 	w.settle()
@@ -231,8 +233,7 @@ func TestANewLeaderCountsAnew(t *testing.T) {
 
 // Nobody knows whether a node ends its pods that does not say so.
 func TestNodeThatDoesNotFence(t *testing.T) {
-	w := newWorld(t)
-	w.lose(false)
+	w := lose(t, "")
 	w.Now = w.Now.Add(time.Hour)
 	w.settle()
 	if !w.there() || !w.evicted() {

@@ -41,7 +41,7 @@ func (o *outages) observe(v fsm.View, now time.Time) {
 		return
 	}
 	o.observed = v.Revision()
-	if !anyReady(v) {
+	if !anyNode(v, ready) {
 		o.judging = time.Time{}
 	} else if o.judging.IsZero() {
 		o.judging = now
@@ -72,9 +72,9 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-func anyReady(v fsm.View) bool {
+func anyNode(v fsm.View, is func(*corev1.Node) bool) bool {
 	for o := range v.List("nodes", "") {
-		if ready(o.Value.(*corev1.Node)) {
+		if is(o.Value.(*corev1.Node)) {
 			return true
 		}
 	}

@@ -1,0 +1,145 @@
+package fence
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/fence"
+)
+
+const (
+	// askTimeout is enough to find another server when one is silent, and for a slow witness.
+	askTimeout = 4 * time.Second
+	// overdue is the age of a permit at which the witnesses are asked.
+	overdue = interval + interval/4
+)
+
+// errLost is the servers' no.
+var errLost = errors.New("the cluster has given up this node; it is to report itself first")
+
+// permit is the node's leave to run fenced pods. The servers renew it, or the witnesses while no server does.
+type permit struct {
+	cfg     Config
+	log     *slog.Logger
+	synced  func() bool
+	renewed chan struct{} // holds a value after a renewal
+
+	asking chan struct{} // holds a value while the servers are asked
+	asked  time.Duration // when the servers' last yes was asked for; guarded by asking
+	told   bool          // that the servers do not answer; guarded by asking
+
+	mu    sync.Mutex
+	began time.Duration // when the last yes of servers or witnesses was asked for; guarded by mu
+	// witnesses are in the Node, as the annotation's value. This process has written them. The value is empty while
+	// the Node may have other witnesses. Both are guarded by mu.
+	witnesses fence.Witnesses
+	value     string
+}
+
+// latest returns when the last yes was asked for. It reports false before the first yes.
+func (p *permit) latest() (time.Duration, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.began, p.began > 0
+}
+
+func (p *permit) renew(began time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.began = max(p.began, began)
+	select {
+	case p.renewed <- struct{}{}:
+	default:
+	}
+}
+
+// askServers returns when a question was begun that the servers have answered with yes: a new one, unless the last is
+// younger than fresh.
+func (p *permit) askServers(ctx context.Context, fresh time.Duration) (time.Duration, error) {
+	select {
+	case p.asking <- struct{}{}:
+		defer func() { <-p.asking }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	now := p.cfg.Now()
+	if p.asked > 0 && now-p.asked < fresh {
+		return p.asked, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	node, err := p.cfg.Node(ctx)
+	if err == nil && fence.Lost(node) {
+		err = errLost
+	}
+	if err != nil && !p.told {
+		p.log.Warn("pods that must not run twice end unless a server or the node's witnesses say soon that they may go on", "error", err)
+	}
+	p.told = err != nil
+	if err != nil {
+		return 0, err
+	}
+	p.asked = now
+	p.renew(now)
+	if err := p.appoint(ctx, node); err != nil {
+		p.log.Info("the node's witnesses could not be written; it is tried again", "error", err)
+	}
+	return now, nil
+}
+
+// appoint brings the witnesses in the Node up to date. The Node is current and not lost.
+func (p *permit) appoint(ctx context.Context, node *corev1.Node) error {
+	var wanted fence.Witnesses
+	var usable bool
+	if fence.Agreed(node) && p.synced() {
+		wanted, usable = fence.ChooseWitnesses(p.cfg.Name, p.cfg.Nodes())
+	}
+	have, value := p.appointed()
+	if usable && value != "" && value == node.Annotations[fence.WitnessesAnnotation] && slices.Equal(have, wanted) {
+		return nil
+	}
+	p.setWitnesses(nil, "") // a write that fails may take effect all the same
+	if !usable {
+		return nil // an annotation that stays only makes the leader more careful
+	}
+	value = wanted.Value(time.Now())
+	metav1.SetMetaDataAnnotation(&node.ObjectMeta, fence.WitnessesAnnotation, value)
+	err := p.cfg.UpdateNode(ctx, node)
+	if err == nil {
+		p.setWitnesses(wanted, value)
+	}
+	return err
+}
+
+func (p *permit) appointed() (fence.Witnesses, string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.witnesses, p.value
+}
+
+func (p *permit) setWitnesses(w fence.Witnesses, value string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.witnesses, p.value = w, value
+}
+
+// askWitnesses renews a permit that the servers have not renewed in time, if the witnesses vouch for the node.
+func (p *permit) askWitnesses(ctx context.Context) {
+	now := p.cfg.Now()
+	witnesses, value := p.appointed()
+	if began, _ := p.latest(); value == "" || now-began < overdue {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if witnesses.Vouch(ctx, p.cfg.Confirm, p.cfg.Name) {
+		p.renew(now)
+	}
+}

@@ -1,0 +1,36 @@
+package fence
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+const (
+	// UnfencedAnnotation of an exclusive pod says why its node need not end it. No leader takes such a pod for dead. A pod
+	// never loses the annotation, because a node that is cut off would not learn of that.
+	UnfencedAnnotation = "holt.dev/unfenced"
+	// AgreedAnnotation of a Node says that all servers know Version. Without it, the agent fences every exclusive pod and
+	// has no witnesses, as an older leader expects.
+	AgreedAnnotation = "holt.dev/fencing-agreed"
+)
+
+// Fenced reports whether the pod's node ends the pod when the node is cut off.
+func Fenced(pod *corev1.Pod) bool { return Exclusive(pod) && pod.Annotations[UnfencedAnnotation] == "" }
+
+// Agreed reports whether the node has AgreedAnnotation. The node may be nil.
+func Agreed(node *corev1.Node) bool {
+	return node != nil && node.Annotations[AgreedAnnotation] == Version
+}
+
+// KeepUnfenced makes sure that an update does not fence a pod that its node may know as unfenced. That is a pod that
+// has the annotation, or that a StatefulSet adopts.
+func KeepUnfenced(pod, old *corev1.Pod) {
+	if old.Spec.NodeName == "" || Fenced(old) || !Fenced(pod) {
+		return
+	}
+	reason := old.Annotations[UnfencedAnnotation]
+	if reason == "" {
+		reason = "Adopted"
+	}
+	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, UnfencedAnnotation, reason)
+}

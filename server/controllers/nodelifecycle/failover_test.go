@@ -1,0 +1,233 @@
+package nodelifecycle_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/fence"
+	"github.com/holt-project/holt/server/admission"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/nodelifecycle"
+)
+
+// trait gives a new pod, or its cluster, something that decides about failover.
+type trait func(*ct.Cluster, *corev1.Pod)
+
+func of(apiVersion, kind string) trait {
+	return func(_ *ct.Cluster, p *corev1.Pod) { p.OwnerReferences = controlledBy(apiVersion, kind) }
+}
+
+func selecting(key, value string) trait {
+	return func(_ *ct.Cluster, p *corev1.Pod) { p.Spec.NodeSelector = map[string]string{key: value} }
+}
+
+func claiming(spec corev1.PersistentVolumeSpec) trait {
+	return func(c *ct.Cluster, p *corev1.Pod) {
+		c.Put(&corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}, Spec: spec})
+		c.Put(&corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: "data", Namespace: "default"},
+			Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pv"}})
+		p.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
+			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}
+	}
+}
+
+func tolerating(seconds int64) trait {
+	return func(_ *ct.Cluster, p *corev1.Pod) {
+		p.Spec.Tolerations = []corev1.Toleration{{Key: corev1.TaintNodeUnreachable, Operator: corev1.TolerationOpExists,
+			Effect: corev1.TaintEffectNoExecute, TolerationSeconds: &seconds}}
+	}
+}
+
+func admitted(_ *ct.Cluster, p *corev1.Pod) {
+	_ = admission.DefaultTolerations(2)(context.Background(), &admission.Attributes{Operation: admission.Create, Object: p})
+}
+
+func namedInTemplate(c *ct.Cluster, _ *corev1.Pod) {
+	set := &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Name: "db", Namespace: "default"}}
+	set.Spec.Replicas, set.Spec.Template.Spec.NodeName = new(int32(1)), "n1"
+	c.Put(set)
+}
+
+var (
+	replica, stateful = of("apps/v1", "ReplicaSet"), of("apps/v1", "StatefulSet")
+	sharedVolume      = claiming(corev1.PersistentVolumeSpec{})
+	hostPathVolume    = claiming(corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
+		HostPath: &corev1.HostPathVolumeSource{Path: "/data"}}})
+	localVolume = claiming(corev1.PersistentVolumeSpec{NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{
+		NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{
+			{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{"n1"}}}}}}}})
+)
+
+// with returns a world of the nodes, whose agents fence. n1 alone has the label disk=ssd, and the pod p with the traits.
+func with(t *testing.T, nodes []string, traits ...trait) *world {
+	c := ct.New(t)
+	c.Now = time.Now().Truncate(time.Second)
+	for _, name := range nodes {
+		n := ct.Node(name, 10, c.Now)
+		n.Annotations = map[string]string{fence.Annotation: fence.Version}
+		n.Labels = map[string]string{corev1.LabelHostname: name, corev1.LabelOSStable: "linux", "disk": map[bool]string{true: "ssd"}[name == "n1"]}
+		c.Create(n)
+	}
+	p := ct.Pod("p", nil)
+	p.Spec.NodeName = "n1"
+	for _, give := range traits {
+		give(c, p)
+	}
+	c.Create(p)
+	w := &world{c, t, c.Loop(newController(t)), nil}
+	w.settle()
+	w.Now = w.Now.Add(time.Minute)
+	return w
+}
+
+var twoNodes = []string{"n1", "n2"}
+
+// fate takes n1 away for ten minutes. It returns after how many seconds the pod was evicted, and whether its name is free.
+func (w *world) fate() (seconds int, replaced bool) {
+	w.condition("n1", corev1.ConditionUnknown)
+	ct.Edit(w.Cluster, "n1", func(n *corev1.Node) {
+		n.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute, TimeAdded: new(metav1.NewTime(w.Now))}}
+	})
+	for range 600 {
+		if w.settle(); w.there() && !w.evicted() {
+			seconds++
+		}
+		w.Now = w.Now.Add(time.Second)
+	}
+	return seconds, !w.there()
+}
+
+func (w *world) fenced() bool { return fence.Fenced(ct.Get[*corev1.Pod](w.Cluster, "p")) }
+
+// TestFailover has the rows of the table in docs/outages.md.
+func TestFailover(t *testing.T) {
+	for name, c := range map[string]struct {
+		traits  []trait
+		seconds int
+		fenced  bool
+	}{
+		"a replica":                           {[]trait{replica, admitted}, 2, false},
+		"of a ReplicationController":          {[]trait{of("v1", "ReplicationController"), admitted}, 2, false},
+		"a replica with a shared volume":      {[]trait{replica, sharedVolume, admitted}, 2, false},
+		"a replica that fits both nodes":      {[]trait{replica, selecting(corev1.LabelOSStable, "linux"), admitted}, 2, false},
+		"a replica with a local volume":       {[]trait{replica, localVolume, admitted}, 300, false},
+		"a replica with a hostPath volume":    {[]trait{replica, hostPathVolume, admitted}, 300, false},
+		"a replica that fits one node":        {[]trait{replica, selecting("disk", "ssd"), admitted}, 300, false},
+		"a replica whose template has a node": {[]trait{replica, namedInTemplate, admitted}, 300, false},
+		"of a Job":                            {[]trait{of("batch/v1", "Job"), admitted}, 300, false},
+		"of an operator":                      {[]trait{of("postgresql.cnpg.io/v1", "Cluster"), admitted}, 300, false},
+		"of a foreign StatefulSet":            {[]trait{of("apps.kruise.io/v1beta1", "StatefulSet"), admitted}, 300, false},
+		"of a StatefulSet":                    {[]trait{stateful, admitted}, 12, true},
+		"of a StatefulSet, tolerating":        {[]trait{stateful, tolerating(60), admitted}, 62, true},
+		"a database":                          {[]trait{stateful, localVolume, admitted}, 300, false},
+		"a database, tolerating":              {[]trait{stateful, localVolume, tolerating(30), admitted}, 30, false},
+		"a user's toleration of 2 s":          {[]trait{of("batch/v1", "Job"), tolerating(2), admitted}, 2, false},
+		"a user's 2 s with a local volume":    {[]trait{replica, localVolume, tolerating(2), admitted}, 2, false},
+		"stored with 2 s, of a Job":           {[]trait{of("batch/v1", "Job"), tolerating(2)}, 300, false},
+		"stored with 2 s, a database":         {[]trait{stateful, localVolume, tolerating(2)}, 300, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := with(t, twoNodes, c.traits...)
+			if w.fenced() != c.fenced {
+				t.Errorf("fenced: %t", !c.fenced)
+			}
+			if seconds, replaced := w.fate(); seconds != c.seconds || replaced != c.fenced {
+				t.Errorf("evicted after %d s, want %d; taken for dead: %t", seconds, c.seconds, replaced)
+			}
+		})
+	}
+}
+
+// The first node of a cluster binds only the pods that would not fit a second node of its kind.
+func TestClusterOfOneNode(t *testing.T) {
+	if !with(t, []string{"n1"}, stateful, selecting(corev1.LabelOSStable, "linux")).fenced() {
+		t.Error("a pod that fits any node is not fenced")
+	}
+	if with(t, []string{"n1"}, stateful, selecting(corev1.LabelHostname, "n1")).fenced() {
+		t.Error("a pod that names its node is fenced")
+	}
+}
+
+// The node may be cut off when one of these happens, and would go on without a deadline.
+func TestAnUnfencedPodIsNeverTakenForDead(t *testing.T) {
+	bound := []trait{stateful, selecting("disk", "ssd"), admitted}
+	moveLabel := func(w *world) { ct.Edit(w.Cluster, "n2", func(n *corev1.Node) { n.Labels["disk"] = "ssd" }) }
+	for name, c := range map[string]struct {
+		traits []trait
+		change func(*world)
+	}{
+		"the label moves": {bound, moveLabel},
+		"the annotation is removed": {bound, func(w *world) {
+			moveLabel(w)
+			ct.Edit(w.Cluster, "p", func(p *corev1.Pod) { p.Annotations = nil })
+		}},
+		"a StatefulSet adopts the pod": {[]trait{admitted}, func(w *world) {
+			ct.Edit(w.Cluster, "p", func(p *corev1.Pod) { stateful(w.Cluster, p) })
+		}},
+	} {
+		w := with(t, twoNodes, c.traits...)
+		c.change(w)
+		if seconds, replaced := w.fate(); replaced || seconds != 300 {
+			t.Errorf("%s: evicted after %d s; taken for dead: %t", name, seconds, replaced)
+		}
+	}
+}
+
+func TestAPodIsUnfencedWhenItsOtherNodeLosesTheLabel(t *testing.T) {
+	w := with(t, twoNodes, stateful, selecting(corev1.LabelOSStable, "linux"))
+	ct.Edit(w.Cluster, "n2", func(n *corev1.Node) { n.Labels = nil })
+	if w.settle(); w.fenced() {
+		t.Error("the pod is still fenced")
+	}
+}
+
+// Most nodes are silent, and may be on the other side of a partition.
+func TestALossThatNoWitnessConfirms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := with(t, twoNodes, stateful, admitted)
+		ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Annotations[fence.WitnessesAnnotation] = fence.Witnesses{"n2"}.Value(w.Now) })
+		if seconds, replaced := w.fate(); replaced || seconds != 300 {
+			t.Errorf("evicted after %d s; taken for dead: %t", seconds, replaced)
+		}
+		reasons := map[string]int32{}
+		for _, e := range ct.List[*corev1.Event](w.Cluster) {
+			reasons[e.Reason] += e.Count
+		}
+		if reasons["LossNotConfirmed"] != 1 {
+			t.Errorf("events: %v", reasons)
+		}
+	})
+}
+
+func TestAgreement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := with(t, twoNodes)
+		answers, a := make(chan nodelifecycle.Support), nodelifecycle.NewAgreement()
+		defer close(answers)
+		go a.Run(t.Context(), func(context.Context) nodelifecycle.Support { return <-answers })
+		agreed := func(a *nodelifecycle.Agreement, node string) bool {
+			synctest.Wait()
+			w.Settle(nil, w.Loop(a.Controller()))
+			return fence.Agreed(ct.Get[*corev1.Node](w.Cluster, node))
+		}
+		for i, step := range []struct {
+			support nodelifecycle.Support
+			agreed  bool
+		}{{nodelifecycle.Undecided, false}, {nodelifecycle.OlderServer, false}, {nodelifecycle.AllKnow, true}, {nodelifecycle.Undecided, true},
+			{nodelifecycle.OlderServer, false}, {nodelifecycle.Undecided, false}, {nodelifecycle.AllKnow, true}} {
+			if answers <- step.support; agreed(a, "n1") != step.agreed {
+				t.Fatalf("step %d: agreed is %t", i, !step.agreed)
+			}
+		}
+		ct.Edit(w.Cluster, "n2", func(n *corev1.Node) { delete(n.Annotations, fence.AgreedAnnotation) })
+		if !agreed(nodelifecycle.NewAgreement(), "n2") {
+			t.Error("a new leader that misses a server does not tell a new node what the others know")
+		}
+	})
+}
