@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/localcluster"
 )
 
 const (
@@ -41,7 +42,7 @@ func (b *bench) leader(ctx context.Context) ([]row, error) {
 	}
 	var took []time.Duration
 	for run := range b.runs {
-		d, err := b.loseLeader(ctx, run)
+		d, err := b.loseLeader(ctx, run, (*localcluster.Cluster).Kill)
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +51,7 @@ func (b *bench) leader(ctx context.Context) ([]row, error) {
 	return []row{durations("leader killed to first accepted write", took)}, nil
 }
 
-func (b *bench) loseLeader(ctx context.Context, run int) (time.Duration, error) {
+func (b *bench) loseLeader(ctx context.Context, run int, kill func(*localcluster.Cluster, context.Context, string) error) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	leader, err := b.cluster.Leader(ctx)
@@ -65,7 +66,7 @@ func (b *bench) loseLeader(ctx context.Context, run int) (time.Duration, error) 
 	if err := harness.WriteConfigMap(ctx, b.cluster.At(other), namespace, fmt.Sprintf("before-%d", run)); err != nil {
 		return 0, err
 	}
-	if err := b.cluster.Local.Kill(ctx, leader); err != nil {
+	if err := kill(b.cluster.Local, ctx, leader); err != nil {
 		return 0, err
 	}
 	lost := time.Now()

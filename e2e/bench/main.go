@@ -56,11 +56,12 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	runs := flags.Int("runs", 3, "how often a start and the loss of a host are measured")
 	only := flags.String("only", "", "measure only this: "+strings.Join(names, ", "))
+	against := flags.String("against", "", "only compare the loss of hosts with this earlier binary")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if flags.NArg() > 0 || *runs < 1 {
-		return errors.New("usage: bench [-runs N] [-only NAME], N at least 1")
+	if flags.NArg() > 0 || *runs < 1 || *only != "" && *against != "" {
+		return errors.New("usage: bench [-runs N] [-only NAME | -against BINARY], N at least 1")
 	}
 	b := &bench{runs: *runs}
 	if b.programs, err = harness.FindPrograms(); err != nil {
@@ -70,6 +71,9 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	result := figures.Begin("go run ./e2e/bench", args...)
 	if _, err := fmt.Fprintf(out, "%s\n\n", result.Machine); err != nil {
 		return err
+	}
+	if *against != "" {
+		return b.compareFailovers(ctx, *against, result, out)
 	}
 	var rows []row
 	for _, m := range measures {
