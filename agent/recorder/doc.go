@@ -3,5 +3,7 @@
 // The first occurrence is written at once. Repetitions are gathered for a pause that doubles from a second to five
 // minutes, so a failing probe costs few writes. Many different messages with one object and reason share one Event.
 //
+// Events outlast an outage of the servers of up to an hour, because the events of an outage explain the most.
+//
 // Memory is bounded, and events are dropped if too many wait. Record is safe for concurrent use and never blocks.
 package recorder

@@ -3,6 +3,7 @@ package recorder
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -29,6 +30,8 @@ const (
 	// quiet is the time without a repetition after which a message no longer counts towards maxMessages.
 	quiet        = 10 * time.Minute
 	writeTimeout = 10 * time.Second
+	// A write that has failed for a passing reason is repeated after retryPause, until the event is retryFor old.
+	retryPause, retryFor = 5 * time.Second, time.Hour
 
 	combined = "(combined from similar events): "
 )
@@ -118,13 +121,17 @@ func (r *Recorder) schedule(s *series) {
 	if s.pause == 0 {
 		r.enqueue(s) // without a timer, new events keep their order
 	} else {
-		time.AfterFunc(s.pause, func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.enqueue(s)
-		})
+		r.enqueueAfter(s, s.pause)
 	}
 	s.pause = min(max(2*s.pause, minPause), maxPause)
+}
+
+func (r *Recorder) enqueueAfter(s *series, pause time.Duration) {
+	time.AfterFunc(pause, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.enqueue(s)
+	})
 }
 
 // enqueue needs mu.
@@ -146,13 +153,29 @@ func (r *Recorder) Run(ctx context.Context) {
 			e := s.event
 			s.pending = false
 			r.mu.Unlock()
-			if err := r.write(ctx, &e); err != nil && ctx.Err() == nil {
+			// AlreadyExists means that an earlier try has succeeded without an answer.
+			if err := r.write(ctx, &e); err != nil && ctx.Err() == nil && !apierrors.IsAlreadyExists(err) && !r.retry(s, err) {
 				r.log.Warn("an event could not be written", "reason", e.Reason, "about", e.InvolvedObject.Name, "error", err)
 			}
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// retry has a series written again if the servers were unreachable or busy, and reports whether it will be.
+func (r *Recorder) retry(s *series, err error) bool {
+	var answer apierrors.APIStatus
+	if errors.As(err, &answer) && answer.Status().Code < http.StatusInternalServerError && !apierrors.IsTooManyRequests(err) {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !s.pending && time.Since(s.event.LastTimestamp.Time) < retryFor {
+		s.pending = true
+		r.enqueueAfter(s, retryPause)
+	}
+	return s.pending
 }
 
 // write updates the stored Event. It creates the Event if it is new, has expired, or could not be written before.

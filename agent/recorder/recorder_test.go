@@ -23,6 +23,7 @@ type store struct {
 	mu     sync.Mutex
 	counts map[string]int32
 	writes int
+	err    error // of every write
 }
 
 func (s *store) Do(_ context.Context, r client.Request, _ any) error {
@@ -30,6 +31,8 @@ func (s *store) Do(_ context.Context, r client.Request, _ any) error {
 	defer s.mu.Unlock()
 	s.writes++
 	switch e, create := r.Body.(*corev1.Event); {
+	case s.err != nil:
+		return s.err
 	case create:
 		s.counts[r.Path+"/"+e.Name] = e.Count
 	case s.counts[r.Path] == 0:
@@ -66,4 +69,34 @@ func TestRepeatedEventsAreCounted(t *testing.T) {
 		hour(same, 7200)
 		hour(func(i int) string { return strconv.Itoa(i % 100) }, append(slices.Repeat([]int32{36}, 16), 3600-16*36)...)
 	})
+}
+
+func TestAnEventOutlastsAnOutage(t *testing.T) {
+	for _, c := range []struct {
+		err    error
+		outage time.Duration
+		want   int
+	}{
+		{context.DeadlineExceeded, 10 * time.Minute, 1},
+		{apierrors.NewServiceUnavailable("no leader"), time.Minute, 1},
+		{context.DeadlineExceeded, 2 * time.Hour, 0},
+		{apierrors.NewBadRequest("never"), time.Minute, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			api := &store{counts: map[string]int32{}, err: c.err}
+			r := recorder.New(api, "node", slog.New(slog.DiscardHandler))
+			go r.Run(t.Context())
+			r.Record(corev1.ObjectReference{Name: "p", UID: "1"}, "Warning", "Fenced", "killed")
+			time.Sleep(c.outage)
+			api.mu.Lock()
+			api.err = nil
+			api.mu.Unlock()
+			time.Sleep(time.Minute)
+			api.mu.Lock()
+			defer api.mu.Unlock()
+			if len(api.counts) != c.want {
+				t.Errorf("%v for %s: stored %v, want %d", c.err, c.outage, api.counts, c.want)
+			}
+		})
+	}
 }
