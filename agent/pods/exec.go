@@ -24,22 +24,16 @@ type inside struct {
 }
 
 // Run runs a command to its end; see probe.Runner.
-func (i inside) Run(ctx context.Context, args []string, limit int) (int, string, error) {
-	out := &head{limit: limit}
-	result, err := i.run(ctx, args, out)
-	if err != nil && ctx.Err() != nil {
-		err = ctx.Err()
-	}
-	return result.ExitCode, string(out.kept), err
-}
-
-func (i inside) run(ctx context.Context, args []string, out *head) (protocol.ExecResult, error) {
+func (i inside) Run(ctx context.Context, args []string, limit int, started func()) (int, string, error) {
 	e, err := i.shim.Exec(ctx, i.id, protocol.Exec{Args: args})
 	if err != nil {
-		return protocol.ExecResult{}, err
+		return 0, "", err
 	}
 	defer e.Close()
-	return e.Output(out, out)
+	started() // the shims of all releases answer once the command runs
+	out := &head{limit: limit}
+	result, err := e.Output(out, out)
+	return result.ExitCode, string(out.kept), err
 }
 
 // Container finds a container that runs, for a caller that executes something in it or attaches to it. Errors are the

@@ -21,7 +21,7 @@ const maxOutput = 10 << 10
 func Run(ctx context.Context, handler *corev1.LifecycleHandler, at probe.Target) error {
 	switch {
 	case handler.Exec != nil:
-		code, output, err := at.Runner.Run(ctx, handler.Exec.Command, maxOutput)
+		code, output, err := at.Runner.Run(ctx, handler.Exec.Command, maxOutput, func() {})
 		if err == nil && code != 0 {
 			err = fmt.Errorf("command %q exited with %d: %s", handler.Exec.Command, code, output)
 		}

@@ -23,7 +23,7 @@ type fakeExec struct {
 	err  error
 }
 
-func (r fakeExec) Run(context.Context, []string, int) (int, string, error) {
+func (r fakeExec) Run(context.Context, []string, int, func()) (int, string, error) {
 	return r.code, "said", r.err
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
@@ -41,9 +42,9 @@ const maxOutput = 10 << 10
 
 // Runner runs a command in the container.
 type Runner interface {
-	// Run gives the exit code and the first bytes (at most limit) of the output. The end of ctx kills the command and
-	// is an error for which errors.Is(err, context.DeadlineExceeded) or context.Canceled holds.
-	Run(ctx context.Context, args []string, limit int) (code int, output string, err error)
+	// Run gives the exit code and the first bytes (at most limit) of the output. It calls started when the command has
+	// begun. The end of ctx kills the command and is an error.
+	Run(ctx context.Context, args []string, limit int, started func()) (code int, output string, err error)
 }
 
 // Target is what is looked at.
@@ -53,11 +54,14 @@ type Target struct {
 	Runner    Runner
 }
 
-// Check takes one look, which ctx bounds. An error means that it could not be taken.
+// Check takes one look within the probe's timeout. An error means that it could not be taken.
 func Check(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, error) {
-	switch {
-	case spec.Exec != nil:
+	if spec.Exec != nil {
 		return checkExec(ctx, spec, at)
+	}
+	ctx, cancel := context.WithTimeout(ctx, Timeout(spec))
+	defer cancel()
+	switch {
 	case spec.HTTPGet != nil:
 		return checkHTTP(ctx, spec.HTTPGet, at)
 	case spec.TCPSocket != nil:
@@ -68,14 +72,26 @@ func Check(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, error) 
 	return Outcome{}, errors.New("the probe does not say what to do")
 }
 
+// startTimeout bounds the start of a command. The kubelet gives its runtime the same time.
+const startTimeout = 2 * time.Minute
+
+// checkExec counts the probe's timeout from the moment at which the command begins.
 func checkExec(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, error) {
 	args := make([]string, 0, len(spec.Exec.Command))
 	for _, arg := range spec.Exec.Command {
 		args = append(args, oci.Expand(arg, staticEnv(at.Container)))
 	}
-	code, output, err := at.Runner.Run(ctx, args, maxOutput)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(startTimeout, func() { cancel(context.DeadlineExceeded) })
+	defer timer.Stop()
+	started := false
+	code, output, err := at.Runner.Run(ctx, args, maxOutput, func() { started = timer.Reset(Timeout(spec)) })
+	late := err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded)
 	switch {
-	case errors.Is(err, context.DeadlineExceeded):
+	case late && !started:
+		return failure("command timed out: %q did not start within %s", strings.Join(args, " "), startTimeout), nil
+	case late:
 		return failure("command timed out: %q timed out after %s", strings.Join(args, " "), Timeout(spec)), nil
 	case err != nil:
 		return Outcome{}, err

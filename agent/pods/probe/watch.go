@@ -16,7 +16,7 @@ type Task struct {
 	Started time.Time
 	// Before is the state that is known already.
 	Before State
-	// Check takes one look within ctx.
+	// Check takes one look, and applies the probe's timeout.
 	Check func(ctx context.Context) (Outcome, error)
 	// Report is told each new state.
 	Report func(State)
@@ -68,9 +68,7 @@ func Watch(ctx context.Context, task Task) {
 // look takes one look, and a few more at once if it could not be taken.
 func look(ctx context.Context, task Task) (outcome Outcome, err error) {
 	for range retries {
-		bounded, cancel := context.WithTimeout(ctx, Timeout(task.Spec))
-		outcome, err = task.Check(bounded)
-		cancel()
+		outcome, err = task.Check(ctx)
 		if err == nil || ctx.Err() != nil {
 			break
 		}

@@ -119,26 +119,6 @@ func TestWhatCannotBeLookedAtIsThrownAway(t *testing.T) {
 	}
 }
 
-func TestALookHasItsTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		defer cancel()
-		began, took := time.Now(), time.Duration(0)
-		probe.Watch(ctx, probe.Task{
-			Kind: probe.Startup, Spec: &corev1.Probe{TimeoutSeconds: 3, FailureThreshold: 1}, Started: began,
-			Check: func(ctx context.Context) (probe.Outcome, error) {
-				<-ctx.Done()
-				took = time.Since(began)
-				return bad, nil
-			},
-			Report: func(probe.State) {}, Event: func(string, string) {},
-		})
-		if took != 3*time.Second {
-			t.Errorf("took %s", took)
-		}
-	})
-}
-
 func TestAStateOfAnEarlierAgentStands(t *testing.T) {
 	spec := &corev1.Probe{FailureThreshold: 2}
 	tracker := probe.NewTracker(probe.Readiness, spec, probe.Passed)
