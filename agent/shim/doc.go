@@ -13,4 +13,5 @@
 //   - A shim serves one pod, in the pod's folder, and ends with it.
 //   - When a shim dies, the parent-death signal kills its containers. A process that has changed its user gets no such
 //     signal, so client.Cleanup kills the rest of the pod's cgroup.
+//   - A shim runs outside of its pod's cgroup, so the pod's limits do not slow it down.
 package main

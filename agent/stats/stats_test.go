@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	if path := os.Getenv("BUSY_IN"); path != "" {
 		g, err := cgroup.Open(path)
 		if err == nil {
-			err = g.Join()
+			err = g.Add(os.Getpid())
 		}
 		if err != nil {
 			fmt.Println(err)

@@ -129,10 +129,10 @@ func (g *Group) dirOf(controller string) (dir string, v2, ok bool) {
 	return "", false, false
 }
 
-// Join makes the group and moves the calling process into it, in every
+// Add makes the group and moves a process into it, in every
 // hierarchy but cpuset: a fresh v1 cpuset group takes no process before its
 // cpus and mems are set, and membership elsewhere is enough to be found.
-func (g *Group) Join() error {
+func (g *Group) Add(pid int) error {
 	for _, m := range g.mounts {
 		if m.has("cpuset") {
 			continue
@@ -141,7 +141,7 @@ func (g *Group) Join() error {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return fmt.Errorf("cgroup: make %s: %w", g.path, err)
 		}
-		if err := os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(pid)), 0); err != nil {
 			return fmt.Errorf("cgroup: join %s: %w", g.path, err)
 		}
 	}

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 func joinAndWait(path string) {
 	g, err := cgroup.Open(path)
 	if err == nil {
-		err = g.Join()
+		err = g.Add(os.Getpid())
 	}
 	fmt.Println(err)
 	_, _ = os.Stdin.Read(make([]byte, 1)) // until the test ends

@@ -25,6 +25,18 @@ func (g *Group) SetShares(shares uint64) error {
 	return writeNumber(dir, "cpu.shares", shares)
 }
 
+// SetCPULimit makes the group and limits it to thousandths of a CPU, over the kernel's default period of 100 ms.
+func (g *Group) SetCPULimit(milliCPU uint64) error {
+	dir, v2, err := makeWithController(g, "cpu", "cpu")
+	if err != nil {
+		return err
+	}
+	if v2 {
+		return writeNumber(dir, "cpu.max", milliCPU*100)
+	}
+	return writeNumber(dir, "cpu.cfs_quota_us", milliCPU*100)
+}
+
 // SetMemoryLimit makes the group and limits its memory. It refuses a limit below the group's working set, as v1 does by
 // itself: v2 would kill processes to reach the limit.
 func (g *Group) SetMemoryLimit(bytes uint64) error {

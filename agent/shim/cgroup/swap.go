@@ -33,6 +33,14 @@ func (g *Group) WithoutSwap(setLimits func() error) error {
 	return errors.Join(err, writeIfPresent(dir, "memory.swappiness", "0"), writeIfPresent(dir, memswLimit, string(limit)))
 }
 
+// ForbidSwap makes a group and forbids it to swap. That also holds for the groups that are made below it afterwards.
+func ForbidSwap(g *Group) error {
+	return g.WithoutSwap(func() error {
+		_, _, err := makeWithController(g, "memory", "memory")
+		return err
+	})
+}
+
 // writeIfPresent writes a control file. A missing file or group is not an error.
 func writeIfPresent(dir, name, value string) error {
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0)

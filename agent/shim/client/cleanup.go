@@ -29,15 +29,7 @@ func Cleanup(ctx context.Context, dir string) error {
 	if err != nil {
 		return fmt.Errorf("clean up %s: %w; end the pod's processes and remove the folder by hand", dir, err)
 	}
-	group, err := cgroup.Open(pod.CgroupParent)
-	if err != nil {
-		return err
-	}
-	if err := group.Kill(ctx); err != nil {
-		return err
-	}
-	collect(dir)
-	if err := group.Remove(ctx); err != nil {
+	if err := removeGroups(ctx, dir, pod); err != nil {
 		return err
 	}
 	if err := unpin(filepath.Join(dir, protocol.NamespaceIn)); err != nil {
@@ -52,15 +44,28 @@ func Cleanup(ctx context.Context, dir string) error {
 	return record.Remove(filepath.Join(dir, protocol.PodFile))
 }
 
-// collect takes note of the end of a shim that this process has started, so that the kernel forgets it.
-func collect(dir string) {
-	text, err := os.ReadFile(filepath.Join(dir, protocol.LockName))
-	if err != nil {
-		return
+// removeGroups kills the shim first, so that it starts nothing any more, and then the pod. A shim that hangs in the kernel
+// does not keep the containers alive, because Kill sends its signals also after ctx has ended.
+func removeGroups(ctx context.Context, dir string, pod protocol.Pod) error {
+	shim, shimErr := cgroup.Open(pod.GroupOfShim())
+	containers, err := cgroup.Open(pod.CgroupParent)
+	if err := errors.Join(shimErr, err); err != nil {
+		return err
 	}
-	if pid, err := strconv.Atoi(string(text)); err == nil && pid > 0 {
-		_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // fails for another one's child
+	if err := errors.Join(shim.Kill(ctx), containers.Kill(ctx)); err != nil {
+		return err
 	}
+	if pid := shimPID(dir); pid > 0 {
+		_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // collects the zombie; fails for the child of an earlier agent
+	}
+	return errors.Join(shim.Remove(ctx), containers.Remove(ctx))
+}
+
+// shimPID returns the process ID of the folder's last shim, which may have died. It is 0 if unknown.
+func shimPID(dir string) int {
+	text, _ := os.ReadFile(filepath.Join(dir, protocol.LockName))
+	pid, _ := strconv.Atoi(string(text))
+	return pid
 }
 
 // unpin unmounts every namespace in a folder. A name may carry several mounts,

@@ -31,7 +31,7 @@ type Shim struct {
 // Attach finds the shim that serves dir, such as after a restart of the agent.
 // The error wraps ErrGone when there is none.
 func Attach(ctx context.Context, dir string, log *slog.Logger) (*Shim, error) {
-	s := newShim(dir, log)
+	s := Open(dir, log)
 	if _, err := s.State(ctx); err != nil {
 		return nil, err
 	}
@@ -40,11 +40,12 @@ func Attach(ctx context.Context, dir string, log *slog.Logger) (*Shim, error) {
 
 // Renew moves the time at which the pod in dir dies (protocol.Pod.Until); zero takes it away.
 func Renew(ctx context.Context, dir string, until time.Duration) error {
-	_, err := newShim(dir, nil).call(ctx, protocol.Request{Op: protocol.OpRenew, Until: until})
+	_, err := Open(dir, nil).call(ctx, protocol.Request{Op: protocol.OpRenew, Until: until})
 	return err
 }
 
-func newShim(dir string, log *slog.Logger) *Shim {
+// Open names the shim of dir without asking it. If there is no shim, the calls fail with ErrGone. log may be nil.
+func Open(dir string, log *slog.Logger) *Shim {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}

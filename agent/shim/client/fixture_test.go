@@ -105,7 +105,7 @@ func preparePod(t *testing.T, change ...func(*protocol.Pod)) *pod {
 		Dir: filepath.Join(t.TempDir(), strings.Repeat("long", 25), "run"),
 		Pod: protocol.Pod{
 			UID: uid, Namespace: "default", Name: "web",
-			Hostname: "web-0", CgroupParent: "/holt-shim-test-" + uid,
+			Hostname: "web-0", CgroupParent: "/holt-shim-test-" + uid, ShimCgroup: "/holt-shim-test-" + uid + "-shim",
 		},
 	}
 	for _, f := range change {
@@ -265,9 +265,10 @@ func (p *pod) wantNothingLeft(pids ...int) {
 	if serving := p.serving(); len(serving) > 0 {
 		p.t.Errorf("shims live: %v", serving)
 	}
-	dirs, err := filepath.Glob("/sys/fs/cgroup/*" + p.launch.Pod.CgroupParent)
-	if err != nil || len(dirs) > 0 {
-		p.t.Errorf("cgroups left: %v (%v)", dirs, err)
+	for _, group := range []string{p.launch.Pod.CgroupParent, p.launch.Pod.GroupOfShim()} {
+		if dirs, err := filepath.Glob("/sys/fs/cgroup/*" + group); err != nil || len(dirs) > 0 {
+			p.t.Errorf("cgroups left: %v (%v)", dirs, err)
+		}
 	}
 	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(p.launch.Dir))
 	if err != nil || len(mounts) > 0 {
@@ -320,10 +321,15 @@ func (p *pod) cgroupFile(id, controller, v1, v2 string) string {
 	return ""
 }
 
-// processes of the pod's cgroup.
+// processes of the shim's cgroup, and then of the pod's.
 func (p *pod) processes() []int {
 	p.t.Helper()
-	group, err := cgroup.Open(p.launch.Pod.CgroupParent)
+	return append(p.processesIn(p.launch.Pod.ShimCgroup), p.processesIn(p.launch.Pod.CgroupParent)...)
+}
+
+func (p *pod) processesIn(path string) []int {
+	p.t.Helper()
+	group, err := cgroup.Open(path)
 	if err != nil {
 		p.t.Fatal(err)
 	}

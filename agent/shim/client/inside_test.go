@@ -200,10 +200,8 @@ func TestLimitsShowInTheCgroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, pid := range []int{state.ShimPID, state.Containers[0].PID} {
-		if !slices.Contains(p.processes(), pid) {
-			t.Errorf("process %d is not below the pod's cgroup", pid)
-		}
+	if got := p.processesIn(p.launch.Pod.CgroupParent); !slices.Equal(got, []int{state.Containers[0].PID}) {
+		t.Errorf("the pod's cgroup has %v; the state is %+v", got, state)
 	}
 }
 

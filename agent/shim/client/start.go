@@ -62,7 +62,7 @@ func Start(ctx context.Context, l Launch, log *slog.Logger) (*Shim, error) {
 // findShim returns the shim that already serves the pod, or nil when the folder
 // is free for a new one.
 func findShim(ctx context.Context, l Launch, log *slog.Logger) (*Shim, error) {
-	s := newShim(l.Dir, log)
+	s := Open(l.Dir, log)
 	state, err := s.State(ctx)
 	if errors.Is(err, ErrGone) {
 		return nil, Cleanup(ctx, l.Dir)

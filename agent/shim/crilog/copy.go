@@ -43,6 +43,7 @@ func (l *Log) Copy(from io.Reader, stream Stream) {
 		if ended || len(out) >= batch || !lineWaits(in) {
 			if len(out) > 0 {
 				l.write(out)
+				l.pace.Load().wait(len(out))
 			}
 			out = out[:0]
 		}

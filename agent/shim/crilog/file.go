@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,6 +15,7 @@ import (
 type Log struct {
 	name string
 	max  int64
+	pace atomic.Pointer[Pace]
 
 	mu   sync.Mutex
 	dir  *os.File

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -28,8 +29,12 @@ const (
 	LockName    = "shim.lock"  // locked while a shim serves the folder; holds its process number
 	StdinIn     = "stdin"      // named pipes to standard inputs
 	RecordsIn   = "containers" // one durable ContainerStatus per container
-	ShimGroup   = "shim"       // the shim's own cgroup, below Pod.CgroupParent
+	// HelperGroup is a cgroup below Pod.CgroupParent. It holds the pause, and the shim of a pod without a ShimCgroup.
+	HelperGroup = "shim"
 )
+
+// EndEarly is how long before Pod.Until the shim kills the containers itself, and records their exits.
+const EndEarly = time.Second
 
 // Pod is what the shim must know to make the sandbox that a pod's containers share.
 type Pod struct {
@@ -40,6 +45,8 @@ type Pod struct {
 	Hostname string `json:"hostname,omitempty"`
 	// CgroupParent is the pod's cgroup: absolute, clean, below the root.
 	CgroupParent string `json:"cgroupParent"`
+	// ShimCgroup is the shim's own cgroup, outside of the pod's limits. Empty means HelperGroup, as in older releases.
+	ShimCgroup string `json:"shimCgroup,omitempty"`
 	// Resources are what all containers may use together: CPU, memory and
 	// processes. Nil limits nothing.
 	Resources *specs.LinuxResources `json:"resources,omitempty"`
@@ -64,6 +71,11 @@ type Pod struct {
 	Users *Users `json:"users,omitempty"`
 }
 
+// GroupOfShim returns the path of the cgroup that the shim runs in.
+func (p Pod) GroupOfShim() string {
+	return cmp.Or(p.ShimCgroup, filepath.Join(p.CgroupParent, HelperGroup))
+}
+
 // Users is a range of numbers of users, and of groups.
 type Users struct {
 	First uint32 `json:"first"`
@@ -75,8 +87,11 @@ func (p Pod) Validate() error {
 	if p.UID == "" {
 		return errors.New("pod: uid is empty")
 	}
-	if !filepath.IsAbs(p.CgroupParent) || filepath.Clean(p.CgroupParent) != p.CgroupParent || p.CgroupParent == "/" {
+	if !validCgroup(p.CgroupParent) {
 		return fmt.Errorf("pod: cgroupParent %q is not absolute, clean and below the root", p.CgroupParent)
+	}
+	if !validCgroup(p.GroupOfShim()) {
+		return fmt.Errorf("pod: shimCgroup %q is not absolute, clean and below the root", p.ShimCgroup)
 	}
 	if p.Runtime != "" && !filepath.IsAbs(p.Runtime) {
 		return fmt.Errorf("pod: the path of runtime %q is not absolute", p.Runtime)
@@ -85,6 +100,10 @@ func (p Pod) Validate() error {
 		return errors.New("pod: users of its own go with none of the host's namespaces")
 	}
 	return nil
+}
+
+func validCgroup(path string) bool {
+	return filepath.IsAbs(path) && filepath.Clean(path) == path && path != "/"
 }
 
 // Container is one container to create.
@@ -116,7 +135,7 @@ func (c Container) Validate() error {
 	switch {
 	case !validID(c.ID):
 		return fmt.Errorf("container: id %q: want letters, digits and _ + - . only", c.ID)
-	case c.ID == ShimGroup:
+	case c.ID == HelperGroup:
 		return fmt.Errorf("container: id %q is the name of the shim's own group", c.ID)
 	case c.Spec == nil || c.Spec.Root == nil || c.Spec.Process == nil:
 		return fmt.Errorf("container %s: spec, spec.root and spec.process are required", c.ID)

@@ -43,7 +43,7 @@ func (c *container) id() string { return c.name }
 // When it fails, nothing of it is left.
 func (s *Supervisor) newContainer(spec protocol.Container) (_ *container, err error) {
 	c := &container{name: spec.ID, spec: spec.Spec.Process, group: s.group.Child(spec.ID), exited: make(chan struct{})}
-	if c.streams, err = openStreams(s.dir, spec); err != nil {
+	if c.streams, err = openStreams(s.dir, spec, &s.logPace); err != nil {
 		return nil, protocol.Errorf(protocol.CodeRuntime, "container %s: %s", spec.ID, err)
 	}
 	if err := c.group.WithoutSwap(func() error { return s.forkContainer(c, spec) }); err != nil {

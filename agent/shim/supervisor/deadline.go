@@ -7,14 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
-)
 
-// early is how long before the pod's time is up the shim ends it by itself: enough to do that in order.
-const early = time.Second
+	"github.com/holt-project/holt/agent/shim/protocol"
+)
 
 // deadline ends the pod at a time that the agent moves on. It has two clocks, which go on while the machine sleeps. The
 // first wakes the shim, which kills the pod's groups and records how the containers ended. The second is for a shim that
@@ -69,9 +69,14 @@ func (d *deadline) wait() {
 
 // set moves the deadline; zero takes it away. A pod whose time was up is dead, whatever comes after.
 func (d *deadline) set(until time.Duration) error {
+	select {
+	case <-d.passed:
+		return protocol.Errorf(protocol.CodeState, "the pod's deadline has passed")
+	default:
+	}
 	var killAt, endAt unix.ItimerSpec // zero stops a timer
 	if until != 0 {
-		killAt.Value, endAt.Value = unix.NsecToTimespec(int64(max(1, until))), unix.NsecToTimespec(int64(max(1, until-early)))
+		killAt.Value, endAt.Value = unix.NsecToTimespec(int64(max(1, until))), unix.NsecToTimespec(int64(max(1, until-protocol.EndEarly)))
 	}
 	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(d.killer), unix.TFD_TIMER_ABSTIME,
 		uintptr(unsafe.Pointer(&killAt)), 0, 0, 0)
@@ -88,22 +93,22 @@ func (d *deadline) set(until time.Duration) error {
 // was just being made ends with this process.
 func (*deadline) end(s *Supervisor) error {
 	s.log.Warn("no server has said in time that the pod may go on; it ends")
-	ctx, cancel := context.WithTimeout(context.Background(), early)
+	ctx, cancel := context.WithTimeout(context.Background(), protocol.EndEarly)
 	defer cancel()
-	err := errors.New("the pod's time was up")
 	state, _ := s.state()
-	for _, status := range state.Containers {
+	errs := make([]error, len(state.Containers))
+	var all sync.WaitGroup // at once, because a throttled container dies slowly
+	for i, status := range state.Containers {
 		if c := s.containers.find(status.ID); c != nil {
-			err = errors.Join(err, c.group.Kill(ctx))
+			all.Go(func() {
+				errs[i] = c.group.Kill(ctx)
+				select {
+				case <-c.exited: // on the disk too
+				case <-ctx.Done():
+				}
+			})
 		}
 	}
-	for _, status := range state.Containers {
-		if c := s.containers.find(status.ID); c != nil {
-			select {
-			case <-c.exited: // on the disk too
-			case <-ctx.Done():
-			}
-		}
-	}
-	return err
+	all.Wait()
+	return errors.Join(append(errs, errors.New("the pod's time was up"))...)
 }

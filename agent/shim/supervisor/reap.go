@@ -3,6 +3,8 @@
 package supervisor
 
 import (
+	"os"
+	"os/signal"
 	"sync"
 	"unsafe"
 
@@ -17,8 +19,9 @@ type siginfo struct {
 	_   [128]byte
 }
 
-// reaper collects the orphans that the shim has adopted. Its zero value is ready for use.
+// reaper collects the orphans that the shim has adopted.
 type reaper struct {
+	wake chan os.Signal // holds one wake-up
 	// forking is held shared from the fork of a process until the process is excluded.
 	forking sync.RWMutex
 	// commands is held shared while an external runtime runs, because os/exec waits for that process.
@@ -33,7 +36,20 @@ func (r *reaper) exclude(pid int) { r.excluded.Store(pid, nil) }
 // release ends an exclusion. It reaps again, because the last round may have stopped at this process.
 func (r *reaper) release(pid int) {
 	r.excluded.Delete(pid)
-	r.reap()
+	select {
+	case r.wake <- unix.SIGCHLD:
+	default:
+	}
+}
+
+// run reaps for ever. It needs a goroutine of its own, because reap waits for every fork, and a fork into a throttled
+// container takes seconds. Neither the deadline nor the result of another exec may wait for that.
+func (r *reaper) run() {
+	signal.Notify(r.wake, unix.SIGCHLD)
+	for {
+		r.reap()
+		<-r.wake
+	}
 }
 
 // reap collects the orphans that have ended. It peeks first (WNOWAIT), and stops at an excluded process.

@@ -10,7 +10,9 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -46,7 +48,11 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 	if err := limitPod(group, pod.Resources); err != nil {
 		return err
 	}
-	if err := group.Child(protocol.ShimGroup).Join(); err != nil {
+	own, err := cgroup.Open(pod.GroupOfShim())
+	if err != nil {
+		return err
+	}
+	if err := own.Add(os.Getpid()); err != nil {
 		return err
 	}
 	if err := becomeParent(log); err != nil {
@@ -56,6 +62,10 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 		return err
 	}
 	s := newSupervisor(dir, pod, group, log)
+	s.quiet = quiet{time.AfterFunc(tidyAfter, func() {
+		exitIfCleanedUp(lock)
+		debug.FreeOSMemory()
+	})}
 	if s.deadline, err = newDeadline(pod.Until); err != nil {
 		return errors.Join(err, unpinNamespaces(dir))
 	}
@@ -85,6 +95,15 @@ func number(f *os.File) error {
 	return err
 }
 
+// exitIfCleanedUp ends the process if its lock file was removed. An agent of an older release does not know the shim's
+// cgroup, so its Cleanup kills the containers and misses the shim. The folder may belong to another shim by now.
+func exitIfCleanedUp(lock *os.File) {
+	var stat unix.Stat_t
+	if unix.Fstat(int(lock.Fd()), &stat) == nil && stat.Nlink == 0 {
+		os.Exit(1)
+	}
+}
+
 // becomeParent adopts orphans of containers that share the host's processes,
 // and makes the kernel prefer other victims when memory is short.
 func becomeParent(log *slog.Logger) error {
@@ -99,8 +118,8 @@ func becomeParent(log *slog.Logger) error {
 
 // run serves until a shutdown by request or by SIGTERM.
 func (s *Supervisor) run(ahead *Ahead, ready func() error) error {
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, unix.SIGTERM, unix.SIGCHLD)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, unix.SIGTERM)
 	defer signal.Stop(signals)
 	// These signals are caught and dropped. If they were ignored, every container would inherit that.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGPIPE)
@@ -109,6 +128,7 @@ func (s *Supervisor) run(ahead *Ahead, ready func() error) error {
 	if err := s.prepare(ahead, lost); err != nil {
 		return errors.Join(err, unpinNamespaces(s.dir))
 	}
+	go s.reaper.run() // ends with the process
 	server, err := listen(s)
 	if err != nil {
 		return errors.Join(err, unpinNamespaces(s.dir))
@@ -128,11 +148,7 @@ func (s *Supervisor) run(ahead *Ahead, ready func() error) error {
 			if err != nil {
 				return err // the agent finds a dead shim, and makes the pod anew
 			}
-		case sig := <-signals:
-			if sig == unix.SIGCHLD {
-				s.reaper.reap()
-				continue
-			}
+		case <-signals:
 			if err := s.shutdown(context.Background()); err != nil {
 				s.log.Error("shut down after SIGTERM", "error", err)
 				continue
@@ -158,6 +174,9 @@ func (s *Supervisor) prepare(ahead *Ahead, lost chan<- error) error {
 	go func() { lost <- first.wait() }() // ends with the process, which is ended here or by the shutdown
 	if s.pod.Users != nil {
 		err = makeNamespaces(s.dir, s.pod, ahead, first.pid)
+	}
+	if err == nil && shared { // containers can reach the pause, so it gets the pod's limits
+		err = s.group.Child(protocol.HelperGroup).Add(first.pid)
 	}
 	if err != nil || !shared {
 		first.end()

@@ -52,7 +52,7 @@ type output struct {
 }
 
 // openStreams opens the log and the pipes of a container.
-func openStreams(dir string, spec protocol.Container) (_ *streams, err error) {
+func openStreams(dir string, spec protocol.Container, pace *crilog.Pace) (_ *streams, err error) {
 	s := &streams{tty: spec.TTY, stdinOnce: spec.StdinOnce, peers: peers{awaited: spec.StdinOnce}}
 	defer func() {
 		if err != nil {
@@ -62,6 +62,7 @@ func openStreams(dir string, spec protocol.Container) (_ *streams, err error) {
 	if s.log, err = crilog.Open(spec.LogPath, spec.LogMaxSize); err != nil {
 		return nil, err
 	}
+	s.log.SetPace(pace)
 	if spec.Stdin {
 		if s.stdin, err = openStdin(protocol.StdinPath(dir, spec.ID)); err != nil {
 			return nil, err
@@ -177,6 +178,7 @@ func (s *streams) drain() error {
 	if s.stdin != nil {
 		err = s.closeStdin()
 	}
+	s.log.SetPace(nil) // or the rest of a flood could miss the deadline
 	deadline := time.Now().Add(drainTimeout)
 	for _, out := range s.outputs {
 		err = errors.Join(err, out.file.SetDeadline(deadline)) // also for input that a terminal has no room for

@@ -8,11 +8,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"sync"
 	"time"
 
 	"github.com/holt-project/holt/agent/shim/cgroup"
+	"github.com/holt-project/holt/agent/shim/crilog"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
 )
@@ -43,7 +43,8 @@ type Supervisor struct {
 	deadline *deadline // set before anything is served
 
 	endOnce sync.Once
-	quiet   quiet
+	quiet   quiet // set before anything is served
+	logPace crilog.Pace
 
 	reaper     reaper
 	containers *containerTable
@@ -59,7 +60,7 @@ func newSupervisor(dir string, pod protocol.Pod, group *cgroup.Group, log *slog.
 		fork:       newThread(),
 		ended:      make(chan struct{}),
 		containers: newContainerTable(),
-		quiet:      quiet{time.AfterFunc(tidyAfter, debug.FreeOSMemory)},
+		reaper:     reaper{wake: make(chan os.Signal, 1)},
 	}
 }
 

@@ -1,0 +1,44 @@
+package client
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/holt-project/holt/agent/shim/cgroup"
+	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/agent/shim/record"
+)
+
+// movedCPU limits a moved shim, in thousandths of a CPU. Shims of older releases do not pace their logs.
+const movedCPU = 500
+
+// MoveOut moves a shim that runs in its pod's cgroup into the cgroup at path. It is for shims of older releases, and
+// leaves other shims and dead ones alone. It sends no request, so it also works for a starved shim. It may be repeated.
+func (s *Shim) MoveOut(path string) error {
+	file := filepath.Join(s.dir, protocol.PodFile)
+	var pod protocol.Pod
+	if err := record.Read(file, &pod); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	from, fromErr := cgroup.Open(filepath.Join(pod.CgroupParent, protocol.HelperGroup))
+	to, err := cgroup.Open(path)
+	if err := errors.Join(fromErr, err); err != nil {
+		return err
+	}
+	pid := shimPID(s.dir)
+	if inside, err := from.Processes(); err != nil || !slices.Contains(inside, pid) {
+		return err
+	}
+	pod.ShimCgroup = path
+	if err := record.Write(file, pod); err != nil { // first, so that Cleanup finds the shim
+		return err
+	}
+	if err := to.SetCPULimit(movedCPU); err != nil {
+		return err
+	}
+	return to.Add(pid)
+}
