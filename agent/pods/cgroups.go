@@ -15,6 +15,10 @@ import (
 // podsIOWeight is the disk weight of all pods together. System services have 100, so a server's log comes first.
 const podsIOWeight = 50
 
+// shimsPart makes all shims together weigh a quarter of the node's CPUs. Beside busy pods that request the whole node, the
+// shims get up to a fifth of the time.
+const shimsPart = 4
+
 // nodeCgroups sets weights and limits of the cgroups above the pods. It belongs to the goroutine of Manager.Run.
 type nodeCgroups struct {
 	cfg     *Config
@@ -38,6 +42,9 @@ func (c *nodeCgroups) apply(pods map[types.UID]*corev1.Pod) {
 	}
 	c.set(filepath.Join(root, oci.BurstableGroup), "CPU weight", oci.Shares(burstable), (*cgroup.Group).SetShares)
 	c.set(filepath.Join(root, oci.BestEffortGroup), "CPU weight", oci.Shares(0), (*cgroup.Group).SetShares)
+	shims := filepath.Join(root, oci.ShimsGroup)
+	c.set(shims, "CPU weight", oci.Shares(max(c.cfg.Allocatable.Cpu().MilliValue(), 1000)/shimsPart), (*cgroup.Group).SetShares)
+	c.set(shims, "no swap", 1, func(g *cgroup.Group, _ uint64) error { return cgroup.ForbidSwap(g) })
 	groups := []string{root}
 	if c.cfg.OwnsCgroupParent {
 		groups = append(groups, filepath.Dir(root))

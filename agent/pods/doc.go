@@ -18,6 +18,7 @@
 //	DataDir/pods/UID/etc            hosts, hostname and resolv.conf
 //	DataDir/pods/UID/volumes        the pod's volumes and its /dev/shm
 //	RunDir/pods/UID                 the shim's folder
+//	RunDir/pods/UID/deadline.json   the last deadline that the shim has confirmed
 //	RunDir/boot                     the ID of the boot that RunDir belongs to
 //	LogDir/NAMESPACE_NAME_UID/CONTAINER/ATTEMPT.log
 //
@@ -28,6 +29,7 @@
 //   - A pod with a user namespace shares no user with another pod or with the machine.
 //   - Containers do not notice that the agent ends or starts. Run returns without touching a running pod.
 //   - A container that is lost with its shim has exit code 137. Its restart policy applies, in a new sandbox.
+//   - Each container that the node ends gets an Event with the cause (cause.go).
 //   - Probes and hooks run in goroutines that the worker joins. They wake the worker, and only the worker changes the record.
 //   - The record has the results of probes and hooks, so a restart of the agent changes no container's readiness or deadline.
 //   - Pods run on without the API. Status writes and deletions are repeated until they succeed.

@@ -107,13 +107,14 @@ var serial atomic.Int64
 type node struct {
 	*testing.T
 	*pods.Manager
-	api   *api
-	links *links
-	cfg   pods.Config
-	store *image.Store
-	admit func(*corev1.Pod) (reason, message string)
-	nodes pods.NodeSource
-	stop  func() // ends the agent, not the pods
+	api     *api
+	links   *links
+	cfg     pods.Config
+	store   *image.Store
+	admit   func(*corev1.Pod) (reason, message string)
+	nodes   pods.NodeSource
+	permits pods.Permits
+	stop    func() // ends the agent, not the pods
 }
 
 func newNode(t *testing.T, change ...func(*pods.Config)) *node {
@@ -150,6 +151,7 @@ func (n *node) start() {
 	}
 	log := slog.New(slog.NewTextHandler(n.Output(), &slog.HandlerOptions{Level: level}))
 	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
+		Permits:        n.permits,
 		RuntimeHandler: func(_ context.Context, class string) (string, error) { return class, nil }}, log)
 	n.api.changed(n.Manager.Sync)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -180,7 +182,7 @@ func (n *node) cleanUp() {
 	if mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(filepath.Dir(n.cfg.DataDir))); err != nil || len(mounts) > 0 {
 		n.Errorf("mounts left: %v (%v)", mounts, err)
 	}
-	for _, class := range []string{"", "/burstable", "/besteffort"} {
+	for _, class := range []string{"", "/burstable", "/besteffort", "/shims"} {
 		left, err := filepath.Glob("/sys/fs/cgroup/*" + n.cfg.CgroupRoot + class + "/pod*")
 		if err != nil || len(left) > 0 {
 			n.Errorf("cgroups left: %v (%v)", left, err)

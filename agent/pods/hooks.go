@@ -60,7 +60,7 @@ func (s *starter) afterStart(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 		s.state.log.Info("the postStart hook failed", "container", c.Name, "error", run.err)
 		s.state.event(c.Name, corev1.EventTypeWarning, "FailedPostStartHook", "PostStartHook failed")
 		s.failed[c.Name] = waitFor("PostStartHookError", "PostStartHook failed") // the hook's output may hold secrets
-		s.killer.markForRestart(pod, c, f, "FailedPostStartHook", nil)
+		s.killer.markForRestart(pod, c, f, "Container "+c.Name+" failed its postStart hook", nil)
 	}
 	return s.state.save()
 }

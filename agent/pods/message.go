@@ -1,6 +1,7 @@
 package pods
 
 import (
+	"cmp"
 	"io"
 	"os"
 	"strings"
@@ -22,17 +23,19 @@ const (
 // logTail is how much of a log is looked at for a termination message: lines with their times.
 const logTail = 16 << 10
 
-// terminationMessage reads the message of an attempt that has ended: from its file, or from its log if the policy says so.
+// terminationMessage returns the message of an attempt that has ended. A message from the container's file stays as it is,
+// because programs parse it. Otherwise the node's cause comes first, and then the end of the log if the policy says so.
 func (p *podState) terminationMessage(name string, f *status.Container, s protocol.ContainerStatus) string {
 	if text := readMessage(p.messageFile(s.ID)); text != "" {
 		return text
 	}
 	pod, _ := p.desired()
 	c := findContainer(pod, name)
-	if c == nil || c.TerminationMessagePolicy != corev1.TerminationMessageFallbackToLogsOnError || s.ExitCode == 0 {
-		return ""
+	tail := ""
+	if c != nil && c.TerminationMessagePolicy == corev1.TerminationMessageFallbackToLogsOnError && s.ExitCode != 0 {
+		tail = readLogTail(p.logPath(name, f.Attempt))
 	}
-	return readLogTail(p.logPath(name, f.Attempt))
+	return joinMessages(f.StopCause, cmp.Or(tail, s.Error))
 }
 
 // readLogTail reads what a container wrote last, from its log in the CRI format.

@@ -3,6 +3,7 @@ package pods
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -11,19 +12,80 @@ import (
 	"github.com/holt-project/holt/agent/shim/client"
 )
 
-// permit waits until the pod may run, and returns until when.
-func (box *sandbox) permit(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
-	if box.m.parts.Permits == nil {
-		return 0, nil
-	}
-	return box.m.parts.Permits.Await(ctx, pod)
-}
-
-// Renew moves the time at which a pod dies, as Permits gave it; zero takes it away. A pod that does not run has none.
+// Renew sets the time at which a pod dies, also for a pod that had no such time. Zero removes the deadline. A pod whose
+// shim is just starting gets the time before its first container. For any other pod that does not run, Renew does nothing.
 func (m *Manager) Renew(ctx context.Context, uid types.UID, until time.Duration) error {
-	err := client.Renew(ctx, podDir(m.cfg.RunDir, uid), until)
+	m.mu.Lock()
+	w := m.workers[uid]
+	m.mu.Unlock()
+	var err error
+	if w == nil {
+		err = client.Renew(ctx, podDir(m.cfg.RunDir, uid), until)
+	} else {
+		w.box.permit.renew(until)
+		err = w.box.tell(ctx, until)
+	}
 	if errors.Is(err, client.ErrGone) {
 		return nil
 	}
 	return err
+}
+
+// permit is the deadline that a starting shim must get. It keeps renewals that come before the shim can take them.
+type permit struct {
+	mu      sync.Mutex
+	until   time.Duration // guarded by mu
+	renewed bool          // since await began; guarded by mu
+}
+
+func (p *permit) renew(until time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.until, p.renewed = until, true
+}
+
+func (p *permit) latest() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.until
+}
+
+// await waits until the pod may run. A renewal that comes meanwhile decides whether the pod has a deadline, because it is
+// based on a newer version of the pod. Of two deadlines the later counts.
+func (p *permit) await(ctx context.Context, from Permits, pod *corev1.Pod) error {
+	if from == nil {
+		p.renew(0)
+		return nil
+	}
+	p.mu.Lock()
+	p.renewed = false
+	p.mu.Unlock()
+	until, err := from.Await(ctx, pod)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == nil && (!p.renewed || p.until != 0 && until > p.until) {
+		p.until = until
+	}
+	return err
+}
+
+// tell gives the shim a deadline. Any goroutine may call it.
+func (box *sandbox) tell(ctx context.Context, until time.Duration) error {
+	if err := client.Renew(ctx, box.state.runs, until); err != nil {
+		return err
+	}
+	box.deadline.set(until)
+	return nil
+}
+
+// tellLatest gives a new shim the latest permit, and again if a renewal has come during the call.
+func (box *sandbox) tellLatest(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, box.m.cfg.Timing.Call)
+	defer cancel()
+	for {
+		until := box.permit.latest()
+		if err := box.tell(ctx, until); err != nil || until == box.permit.latest() {
+			return err
+		}
+	}
 }

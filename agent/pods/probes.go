@@ -32,14 +32,14 @@ type probes struct {
 
 // follow takes over what the probes have found, and starts and ends them as the containers need it.
 func (p *probes) follow(ctx context.Context, pod *corev1.Pod) error {
-	if pod == nil || p.box.shim == nil {
+	if pod == nil {
 		return nil
 	}
 	changed := false
 	wanted := map[probeKey]bool{}
 	each(pod, func(c *corev1.Container, _ bool) {
 		f := p.state.rec.Facts.Containers[c.Name]
-		if !f.Running() {
+		if !f.Running() || p.box.shim == nil {
 			return
 		}
 		changed = p.take(pod, c, f) || changed

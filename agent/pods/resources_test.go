@@ -139,9 +139,16 @@ func TestLimitsOfAllPodsTogether(t *testing.T) {
 			c.CgroupRoot += "/pods"
 			c.Capacity, c.MemoryLimit, c.OwnsCgroupParent = resources("4", "4Gi"), limit, owns
 		})
-		n.api.create(newPod("idle", container("main", "sleep")))
+		idle := newPod("idle", container("main", "sleep"))
+		n.api.create(idle)
 		n.waitReady("idle")
-		for group, shares := range map[string]uint64{"besteffort": 2, ".": 4096, "..": map[bool]uint64{false: 1024, true: 4096}[owns]} {
+		if got := n.setting("shims/pod"+string(idle.UID), "cpu/cgroup.procs", "cgroup.procs"); got != fmt.Sprint(n.shim(idle).ShimPID) {
+			t.Errorf("the shim's cgroup has process %s", got)
+		}
+		if got := n.setting("shims", "memory/memory.swappiness", "memory.swap.max"); got != "0" {
+			t.Errorf("shims may swap: %s", got)
+		}
+		for group, shares := range map[string]uint64{"besteffort": 2, "shims": 1024, ".": 4096, "..": map[bool]uint64{false: 1024, true: 4096}[owns]} {
 			if cgroups.IsCgroup2UnifiedMode() {
 				shares = cgroups.ConvertCPUSharesToCgroupV2Value(shares)
 			}

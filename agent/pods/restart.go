@@ -2,7 +2,6 @@ package pods
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -29,7 +28,9 @@ func (s *starter) restartAll(ctx context.Context, pod *corev1.Pod) (time.Duratio
 		if !f.Running() || findEphemeral(pod, name) != nil {
 			continue
 		}
-		s.state.event(name, corev1.EventTypeNormal, "Killing", fmt.Sprintf("Stopping container %s", name))
+		if f.StopCause == "" {
+			s.state.killing(f, "Stopping container "+name+": a restart rule restarts all containers")
+		}
 		next, err := s.killer.kill(ctx, nil, f, time.Now(), true)
 		if err != nil {
 			return 0, err
@@ -104,7 +105,7 @@ func (k *containerKiller) markForRestart(pod *corev1.Pod, c *corev1.Container, f
 	}
 	f.Unhealthy = true
 	f.KillAt = time.Now().Add(wait)
-	k.state.event(c.Name, corev1.EventTypeNormal, "Killing", why)
+	k.state.killing(f, why)
 }
 
 // killMarked takes the next step to stop a container that this agent or an earlier one has marked.

@@ -22,6 +22,8 @@ type sandbox struct {
 	m        *Manager
 	state    *podState
 	files    *podFiles
+	permit   permit
+	deadline *shimDeadline
 	shim     *client.Shim  // nil if there is none
 	watching chan struct{} // closed when the watch of the shim has ended; nil if there is none
 	linked   bool          // the link was attached by this agent
@@ -67,8 +69,7 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 	if err != nil {
 		return err
 	}
-	until, err := box.permit(ctx, pod)
-	if err != nil {
+	if err := box.permit.await(ctx, box.m.parts.Permits, pod); err != nil {
 		return err
 	}
 	if err := box.users(pod); err != nil {
@@ -85,8 +86,9 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 		return err
 	}
 	p := protocol.Pod{
-		UID: string(pod.UID), Namespace: pod.Namespace, Name: pod.Name, Hostname: name, Until: until,
-		CgroupParent: oci.Group(box.m.cfg.CgroupRoot, pod), Resources: box.state.rec.Resources, Runtime: runtime,
+		UID: string(pod.UID), Namespace: pod.Namespace, Name: pod.Name, Hostname: name,
+		CgroupParent: oci.Group(box.m.cfg.CgroupRoot, pod), ShimCgroup: oci.ShimGroup(box.m.cfg.CgroupRoot, pod.UID),
+		Resources: box.state.rec.Resources, Runtime: runtime,
 		HostNetwork: pod.Spec.HostNetwork, HostIPC: pod.Spec.HostIPC, HostPID: pod.Spec.HostPID,
 		SharePID: pod.Spec.ShareProcessNamespace != nil && *pod.Spec.ShareProcessNamespace, Users: box.state.rec.ownUsers(),
 	}
@@ -100,8 +102,15 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 		}
 	}
 	defer box.m.starts.take(ctx)()
-	box.shim, err = client.Start(ctx, client.Launch{Binary: box.m.cfg.ShimBinary, Dir: box.state.runs, Pod: p, Spares: box.m.spares}, box.state.log)
+	p.Until = box.permit.latest()
+	shim, err := client.Start(ctx, client.Launch{Binary: box.m.cfg.ShimBinary, Dir: box.state.runs, Pod: p, Spares: box.m.spares}, box.state.log)
 	failpoint.Here(failpoint.ShimStarted)
+	if err == nil {
+		err = box.tellLatest(ctx)
+	}
+	if err == nil {
+		box.shim = shim
+	}
 	return err
 }
 
@@ -116,6 +125,7 @@ func (box *sandbox) observe(ctx context.Context) error {
 	}
 	callCtx, cancel := context.WithTimeout(ctx, box.m.cfg.Timing.Call)
 	defer cancel()
+	asked := time.Now()
 	state, err := box.shim.State(callCtx)
 	if errors.Is(err, client.ErrGone) {
 		return box.lost(ctx)
@@ -123,13 +133,16 @@ func (box *sandbox) observe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if box.deadline.fencing(asked) { // the exits are recorded once the shim is gone, and nothing is restarted in it
+		return errors.New("the pod's deadline is passing")
+	}
 	changed := false
 	for _, c := range state.Containers {
 		changed = box.state.applyShimStatus(c) || changed
 	}
-	for _, f := range box.state.rec.Facts.Containers {
+	for name, f := range box.state.rec.Facts.Containers {
 		if f.Running() && !known(state.Containers, f.ID) {
-			box.state.recordExit(f, lostContainer(f.Started, "the shim does not know the container"))
+			box.state.recordLost(f, "Container "+name+" was removed from the pod's shim")
 			changed = true
 		}
 	}
@@ -188,27 +201,13 @@ func exitOf(s protocol.ContainerStatus) *corev1.ContainerStateTerminated {
 	return out
 }
 
-// lostContainer ends a container of whose end nobody knows more.
-func lostContainer(started time.Time, why string) *corev1.ContainerStateTerminated {
-	return &corev1.ContainerStateTerminated{
-		ExitCode: 137, Reason: "Error", Message: why, StartedAt: status.Time(started), FinishedAt: status.Time(time.Now()),
-	}
-}
-
 // lost deals with the death of the shim: its containers are dead, and its namespaces go.
 func (box *sandbox) lost(ctx context.Context) error {
 	recorded, err := client.Recorded(box.state.runs)
 	if err != nil {
 		box.state.log.Error("how the containers ended is unreadable", "error", err)
 	}
-	for _, s := range recorded {
-		box.state.applyShimStatus(s)
-	}
-	for _, f := range box.state.rec.Facts.Containers {
-		if f.Running() {
-			box.state.recordExit(f, lostContainer(f.Started, "the pod's shim ended"))
-		}
-	}
+	box.recordShimEnd(recorded)
 	if err := box.state.save(); err != nil { // before the shim's own records are removed
 		return err
 	}
@@ -225,6 +224,7 @@ func (box *sandbox) lost(ctx context.Context) error {
 			return err
 		}
 	}
+	box.deadline.set(0)
 	box.shim, box.watching, box.linked, box.prepared = nil, nil, false, false
 	box.state.rec.Sandbox, box.state.rec.Volumes, box.state.rec.Facts.SandboxReady = false, false, false
 	box.state.rec.Facts.SetPodIPs(nil)

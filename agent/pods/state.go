@@ -10,6 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/pods/oci"
@@ -82,6 +83,9 @@ type lastEvent struct {
 // event records an Event. Every step of the worker reports a lasting state, so a direct repetition counts once a minute.
 func (p *podState) event(about, kind, reason, message string) {
 	pod, _ := p.desired()
+	if pod == nil && p.rec != nil && p.rec.Name != "" { // it was deleted while no agent ran
+		pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: p.rec.Namespace, Name: p.rec.Name, UID: p.uid}}
+	}
 	if last := p.lastEvents[about]; pod == nil || last.text == reason+message && time.Since(last.at) < time.Minute {
 		return
 	}
@@ -120,9 +124,7 @@ func (p *podState) applyShimStatus(s protocol.ContainerStatus) bool {
 	}
 	if s.Status == protocol.Exited {
 		ended := exitOf(s)
-		if ended.Message = p.terminationMessage(name, f, s); ended.Message == "" {
-			ended.Message = s.Error
-		}
+		ended.Message = p.terminationMessage(name, f, s)
 		p.recordExit(f, ended)
 		news = true
 	}

@@ -51,7 +51,7 @@ func (s sweeper) sweepLogs(known map[types.UID]bool) error {
 // sweepGroups ends the processes of lost pods, too.
 func (s sweeper) sweepGroups(ctx context.Context, known map[types.UID]bool) error {
 	var errs error
-	for _, class := range []string{"", oci.BurstableGroup, oci.BestEffortGroup} {
+	for _, class := range []string{oci.ShimsGroup, "", oci.BurstableGroup, oci.BestEffortGroup} {
 		group, err := cgroup.Open(filepath.Join(s.cfg.CgroupRoot, class))
 		if err != nil {
 			return err

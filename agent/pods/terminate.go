@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -93,15 +94,15 @@ func (t *terminator) checkDeadline(pod *corev1.Pod) time.Duration {
 func (p *podState) terminationReason(pod *corev1.Pod, gone bool) string {
 	switch {
 	case gone:
-		return "it was removed"
+		return "the pod was removed"
 	case pod.DeletionTimestamp != nil:
-		return "it was deleted"
+		return deletionCause(pod)
 	case ended(pod):
-		return "the API says that it is over"
+		return "the pod's phase in the API is " + string(pod.Status.Phase)
 	case p.rec.Facts.Failure != nil:
-		return "it has failed: " + p.rec.Facts.Failure.Reason
+		return p.rec.Facts.Failure.Reason + ": " + strings.TrimSpace(p.rec.Facts.Failure.Message)
 	case p.rec.Facts.Complete(pod):
-		return "its work is over"
+		return "the pod's other containers have ended"
 	}
 	return ""
 }
@@ -127,7 +128,7 @@ func (t *terminator) begin(pod *corev1.Pod, gone bool, why string) error {
 	for name, f := range t.state.rec.Facts.Containers {
 		f.Waiting = nil
 		if f.Running() {
-			t.state.event(name, corev1.EventTypeNormal, "Killing", "Stopping container "+name)
+			t.state.killing(f, "Stopping container "+name+": "+why)
 		}
 	}
 	if err := t.state.save(); err != nil {
@@ -246,6 +247,8 @@ func (k *containerKiller) kill(ctx context.Context, c *corev1.Container, f *stat
 			return 0, err
 		}
 		p.killed = true
+		name, _ := k.state.byID(f.ID)
+		k.state.killing(f, "Container "+name+" did not stop within its grace period and was killed")
 	}
 	return k.timing.KillWait, nil
 }
@@ -311,9 +314,9 @@ func (t *terminator) release(ctx context.Context) error {
 		return err
 	}
 	failpoint.Here(failpoint.DiskReleased)
-	for _, f := range t.state.rec.Facts.Containers {
+	for name, f := range t.state.rec.Facts.Containers {
 		if f.Running() {
-			t.state.recordExit(f, lostContainer(f.Started, "the container was killed with its sandbox"))
+			t.state.recordLost(f, "Container "+name+" did not end in time and was killed with its sandbox")
 		}
 	}
 	t.state.rec.Stage, t.state.rec.Sandbox = terminated, false

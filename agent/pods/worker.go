@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/probe"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/failpoint"
@@ -45,7 +48,7 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 		log: log, wake: make(chan struct{}, 1), pod: pod, gone: pod == nil, lastEvents: map[string]lastEvent{}, done: make(chan struct{}),
 	}
 	retry := backoff{first: m.cfg.Timing.Retry, most: m.cfg.Timing.RetryMax}
-	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}}
+	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}, deadline: loadShimDeadline(state.runs, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
 	volumes := &volumeKeeper{state: state, cfg: &m.cfg, set: volume.New(box.files.volumes(), m.parts.Sources, m.parts.Certificates)}
 	writer := &statusWriter{cluster: m.parts.Cluster, log: log, settled: state.wakeUp, kick: make(chan struct{}, 1), retry: retry}
@@ -89,6 +92,7 @@ func (w *worker) run(ctx context.Context) {
 	defer cancel()
 	syncCtx := w.syncContext(ctx)
 	w.state.group.Go(func() { w.writer.run(ctx) })
+	w.state.group.Go(func() { w.box.deadline.persist(ctx) })
 	for ctx.Err() == nil {
 		if syncCtx.Err() != nil {
 			syncCtx = w.syncContext(ctx)
@@ -203,24 +207,22 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	if !rec.Sandbox {
 		return nil
 	}
-	attaching, cancel := context.WithTimeout(ctx, w.m.cfg.Timing.Call)
-	defer cancel()
-	w.box.shim, err = client.Attach(attaching, w.state.runs, w.state.log)
-	ending := rec.Stage != syncing || w.state.terminationReason(pod, gone) != ""
-	if errors.Is(err, client.ErrGone) || err != nil && ending && ctx.Err() == nil { // a shim that hangs ends with its pod
-		err = w.box.lost(ctx)
-	}
-	if err != nil {
-		w.state.rec = nil // try again from the start
-		return err
+	// The next step finds out whether the shim lives. A slow shim costs its pod nothing, not even a part of the grace period.
+	w.box.shim = client.Open(w.state.runs, w.state.log)
+	if err := w.box.shim.MoveOut(oci.ShimGroup(w.m.cfg.CgroupRoot, w.state.uid)); err != nil {
+		w.state.log.Warn("the shim stays within its pod's limits until the pod is replaced", "error", err)
 	}
 	w.box.prepared = rec.Facts.SandboxReady // made once: containers may have written to the files
-	w.state.log.Info("pod found again", "running", w.box.shim != nil)
+	w.state.log.Info("pod found again")
 	return nil
 }
 
 // begin takes up a pod of which nothing is known.
 func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
+	left, _ := client.Recorded(w.state.runs) // only for the Event
+	if slices.ContainsFunc(left, func(s protocol.ContainerStatus) bool { return s.Status == protocol.Running }) {
+		w.state.event("", corev1.EventTypeWarning, "Killing", "Killing all containers: the node has lost its record of the pod")
+	}
 	if err := client.Cleanup(ctx, w.state.runs); err != nil {
 		return err
 	}

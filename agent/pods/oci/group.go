@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 // The cgroups of pods that have no guarantee, below the root of all. Guaranteed pods are directly below it.
@@ -11,6 +12,14 @@ const (
 	BurstableGroup  = "burstable"
 	BestEffortGroup = "besteffort"
 )
+
+// ShimsGroup is the cgroup of all shims, below the root of all pods.
+const ShimsGroup = "shims"
+
+// ShimGroup is the cgroup of a pod's shim.
+func ShimGroup(root string, uid types.UID) string {
+	return filepath.Join(root, ShimsGroup, "pod"+string(uid))
+}
 
 // Group is the cgroup of a pod below root, by its class, which does not change in its life.
 func Group(root string, pod *corev1.Pod) string {

@@ -6,8 +6,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// shimMemory is what a pod's memory limit grows by, in bytes: the shim lives in the pod's cgroup, and what it needs is
-// the node's affair.
+// shimMemory is what a pod's memory limit grows by, in bytes. It is for the pause, and for the memory that a shim of an
+// older release has taken in the pod's cgroup.
 const shimMemory = 16 << 20
 
 // PodResources are the cgroup settings of a whole pod: its containers together, and what its RuntimeClass adds. pids

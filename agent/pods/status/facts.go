@@ -65,6 +65,8 @@ type Container struct {
 	Ready bool `json:"ready,omitempty"`
 	// Unhealthy: the node ends, or ended, the current attempt because of a probe or its postStart hook.
 	Unhealthy bool `json:"unhealthy,omitempty"`
+	// StopCause says why the node ends, or ended, the current attempt. It is empty if the container ends by itself.
+	StopCause string `json:"stopCause,omitempty"`
 	// KillAt is the deadline of an attempt that is marked for a restart; zero otherwise.
 	KillAt time.Time `json:"doomed,omitzero"`
 	// Image is the one that the current attempt was made of, as the pod names it.
@@ -90,6 +92,7 @@ type Container struct {
 func (c *Container) Again() {
 	c.Last, c.Ended, c.Started, c.KillAt = c.Ended, nil, time.Time{}, time.Time{}
 	c.Hooked, c.Passed, c.Ready, c.Unhealthy, c.Outdated, c.CleanedUp = false, false, false, false, false, false
+	c.StopCause = ""
 	c.Attempt++
 }
 
