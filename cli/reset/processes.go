@@ -96,6 +96,7 @@ func planPods(p *plan, r machine.Role) error {
 	}
 	parents := []string{filepath.Join(root, oci.BurstableGroup), filepath.Join(root, oci.BestEffortGroup), root}
 	groups, err := podGroups(r, parents)
+	parents = slices.Insert(parents, 0, filepath.Join(root, oci.ShimsGroup)) // shims die first, and do not count as pods
 	p.add("Kill containers and shims", []string{fmt.Sprintf("cgroup %s (pods: %d)", root, len(groups))}, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
