@@ -27,8 +27,8 @@ func (s *Server) Members() []Member { return s.members.list() }
 // A new one does not vote until it is promoted: see Group.
 //
 // What came before the server is taken out first: one of its name with another disk, unless that still answers at
-// another address (ErrNameTaken), and one at its address under another name. A member that has moved gets its new
-// address. It fails with ErrUnreachable if the server does not answer, and with ErrLeftBehind if its data is of
+// another address (ErrNameTaken), and one at a new server's address under another name. A member that has moved gets
+// its new address, and displaces no other member. It fails with ErrUnreachable if the server does not answer, and with ErrLeftBehind if its data is of
 // another history. It fails with ErrIncompatible if the server lacks a format or a kind that is in use.
 func (s *Server) Join(ctx context.Context, name, address string) error {
 	return s.members.join(ctx, name, address, s.proposer.gate.admit)
@@ -63,9 +63,21 @@ func (m *membership) list() []Member {
 	return members
 }
 
-// servers returns the latest configuration. The library answers from memory and never fails.
-func (m *membership) servers() []raft.Server {
+// configured returns the latest configuration. The library answers from memory and never fails.
+func (m *membership) configured() []raft.Server {
 	return m.raft.GetConfiguration().Configuration().Servers
+}
+
+// servers returns the latest configuration, with the addresses at which the members are now.
+func (m *membership) servers() []raft.Server {
+	servers := slices.Clone(m.configured())
+	m.peers.mux.book.correct(servers)
+	for i, s := range servers {
+		if s.ID == m.leadership.self.id {
+			servers[i].Address = raft.ServerAddress(m.leadership.cfg.Address)
+		}
+	}
+	return servers
 }
 
 func (m *membership) voters() []raft.Server {
@@ -109,8 +121,8 @@ func (m *membership) join(ctx context.Context, name, address string, admit func(
 		return err
 	}
 	id := raft.ServerID(a.ID)
-	former, present, err := m.before(ctx, id, address)
-	if err != nil || present {
+	former, err := m.before(ctx, id, address)
+	if err != nil {
 		return err
 	}
 	for _, old := range former {
@@ -119,28 +131,23 @@ func (m *membership) join(ctx context.Context, name, address string, admit func(
 			return err
 		}
 	}
-	return m.change(ctx, func() raft.Future { // of a voter, only the address changes
-		return m.raft.AddNonvoter(id, raft.ServerAddress(address), 0, m.life.request)
-	})
+	return m.place(ctx, id, address)
 }
 
-// before lists the members that have to go before the server of that ID can be one at address, and tells if it is.
-func (m *membership) before(ctx context.Context, id raft.ServerID, address string) (former []raft.ServerID, present bool, err error) {
-	for _, s := range m.servers() {
-		here := string(s.Address) == address
-		switch {
-		case s.ID == id && here:
-			return nil, true, nil
-		case nameOf(s.ID) == nameOf(id) && !here:
-			if a, err := m.peers.ask(ctx, string(s.Address), askState); err == nil && a.ID == string(s.ID) {
-				return nil, false, fmt.Errorf("%w: %s answers at %s", ErrNameTaken, s.ID, s.Address)
-			}
+// before lists the members that have to go before the server of that ID can be one at address.
+func (m *membership) before(ctx context.Context, id raft.ServerID, address string) (former []raft.ServerID, err error) {
+	servers := m.servers()
+	_, member := withID(servers, id)
+	for _, s := range servers {
+		here, namesake := string(s.Address) == address, nameOf(s.ID) == nameOf(id)
+		if namesake && !here && m.answers(ctx, s) {
+			return nil, fmt.Errorf("%w: %s answers at %s", ErrNameTaken, s.ID, s.Address)
 		}
-		if s.ID != id && (here || nameOf(s.ID) == nameOf(id)) {
+		if s.ID != id && (namesake || here && !member) {
 			former = append(former, s.ID)
 		}
 	}
-	return former, false, nil
+	return former, context.Cause(ctx) // a question that was given up has shown nothing
 }
 
 // greet checks that the named server answers at address and fits the lineage. It returns the answer.

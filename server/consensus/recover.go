@@ -33,7 +33,19 @@ type Survivor struct {
 // OpenSurvivor opens the data folder of a server that is not running, to recover its cluster. Of cfg it needs Name,
 // Cluster, DataDir, Keys, Storage and Log. It fails with ErrNotAServer, ErrInUse, ErrForeign, ErrDiverged, ErrMissingKey
 // or ErrDamaged, and with ErrNotMember if the server is in no configuration. The caller closes the Survivor.
-func OpenSurvivor(cfg Config) (_ *Survivor, err error) {
+func OpenSurvivor(cfg Config) (*Survivor, error) {
+	s, err := openStopped(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.read(); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// openStopped opens and checks the storage.
+func openStopped(cfg Config) (_ *Survivor, err error) {
 	cfg = cfg.withDefaults()
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: there is no %s in %s", ErrNotAServer, identityFile, cfg.DataDir)
@@ -75,10 +87,8 @@ func (s *Survivor) open() error {
 	if !existing {
 		return fmt.Errorf("%w: it has never been a member of a cluster", ErrNotAServer)
 	}
-	if s.self, err = loadServerID(s.cfg.Name, s.storage.Stable, existing); err != nil {
-		return err
-	}
-	return s.read()
+	s.self, err = loadServerID(s.cfg.Name, s.storage.Stable, existing)
+	return err
 }
 
 // read finds the last configuration and the last entry.

@@ -1,0 +1,66 @@
+package consensus
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/consensus/disk"
+)
+
+// ReadState fills the empty store from the data folder of a server that is not running, until enough accepts the state
+// or the log ends. The last entries may never have been committed. cfg and the errors are those of OpenSurvivor.
+func ReadState(cfg Config, store *fsm.Store, enough func(fsm.View) bool) error {
+	s, err := openStopped(cfg)
+	if err != nil {
+		return err
+	}
+	switch err = s.replay(store, enough); {
+	case s.sealed != nil && s.sealed.Missing() != nil:
+		err = s.sealed.Missing()
+	case err != nil && !errors.Is(err, ErrDamaged):
+		err = fmt.Errorf("%w: %v", ErrDamaged, err)
+	}
+	return errors.Join(err, s.Close())
+}
+
+func (s *Survivor) replay(store *fsm.Store, enough func(fsm.View) bool) (failed error) {
+	defer disk.RecoverDamage(&failed)
+	m := &machine{store: store, digests: &digests{}, fatal: func(err error) { failed = err }, stop: closedChannel()}
+	restored, err := s.restoreSnapshot(m)
+	if err != nil {
+		return err
+	}
+	last, err := s.storage.Log.LastIndex()
+	if err != nil {
+		return err
+	}
+	for i := restored + 1; i <= last && failed == nil && !enough(store.View()); i++ {
+		var l raft.Log
+		if err := s.storage.Log.GetLog(i, &l); err != nil {
+			return fmt.Errorf("entry %d: %w", i, err)
+		}
+		if l.Type == raft.LogCommand {
+			m.Apply(&l)
+		}
+	}
+	return failed
+}
+
+// restoreSnapshot restores the newest snapshot that can be read, as a start does, and returns its index.
+func (s *Survivor) restoreSnapshot(m *machine) (index uint64, errs error) {
+	snapshots, errs := s.storage.Snapshots.List()
+	for _, meta := range snapshots {
+		_, content, err := s.storage.Snapshots.Open(meta.ID)
+		if err == nil {
+			err = m.Restore(content)
+		}
+		if err == nil {
+			return meta.Index, nil
+		}
+		errs = errors.Join(errs, err)
+	}
+	return 0, errs
+}
