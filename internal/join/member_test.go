@@ -2,7 +2,6 @@ package join_test
 
 import (
 	"net"
-	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -36,10 +35,9 @@ func newNode(t *testing.T) (pki.Identity, string) {
 func TestDataFolderIsOfThisNode(t *testing.T) {
 	id, token := newNode(t)
 	_, foreign := newNode(t)
-	w1 := join.Member{Role: "agent", Prefix: "system:node:", Name: "w1", Address: netip.MustParseAddr("192.0.2.7"), AddressFlag: "--node-ip"}
-	renamed, moved := w1, w1
+	w1 := join.Member{Role: "agent", Prefix: "system:node:", Name: "w1"}
+	renamed := w1
 	renamed.Name = "w2"
-	moved.Address = netip.MustParseAddr("192.0.2.8")
 	for _, c := range []struct {
 		member      join.Member
 		token, want string
@@ -49,7 +47,6 @@ func TestDataFolderIsOfThisNode(t *testing.T) {
 		{w1, "nonsense", ""},
 		{w1, foreign, "/data belongs to another cluster"},
 		{renamed, token, "/data is of the agent w1, not w2: start it with --name w1"},
-		{moved, token, "is not for --node-ip 192.0.2.8"},
 	} {
 		err := c.member.Owns(id, "/data", c.token)
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {

@@ -109,10 +109,17 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) {
 		admin.WriteJSON(w, http.StatusOK, grant)
 	case errors.As(err, &refused):
 		h.log.Warn("a node was refused", "role", req.Role, "name", req.Name, "from", r.RemoteAddr, "reason", refused.text)
-		admin.WriteJSON(w, refused.code, join.Refusal{Error: refused.text})
+		fallthrough
 	default:
-		admin.WriteJSON(w, http.StatusServiceUnavailable, join.Refusal{Error: err.Error()})
+		writeFailure(w, err)
 	}
+}
+
+// writeFailure answers with a refusal's status, and with 503 for any other error, which may pass.
+func writeFailure(w http.ResponseWriter, err error) {
+	answer := refusal{http.StatusServiceUnavailable, err.Error()}
+	errors.As(err, &answer)
+	admin.WriteJSON(w, answer.code, join.Refusal{Error: answer.text})
 }
 
 type refusal struct {
@@ -182,16 +189,9 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 	if slices.Contains(h.serverNames.DNS, req.Name) {
 		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is a name of the API: choose another with --name", req.Name)}
 	}
-	address, err := netip.ParseAddr(req.Address)
-	if err != nil || !h.reachable(address) {
-		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not an address that other nodes can reach", req.Address)}
-	}
-	if address == h.VirtualIP {
-		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%s is the virtual IP: give the machine's own address in --node-ip or --bind", address)}
-	}
-	if primary := dualstack.Family(h.cluster.ClusterCIDR.Addr()); dualstack.Family(address) != primary {
-		return pki.Subject{}, refusal{http.StatusBadRequest,
-			fmt.Sprintf("the cluster's nodes reach each other by %s: give such an address first in --node-ip or --bind, not %s", primary, address)}
+	address, err := h.nodeAddress(req.Address)
+	if err != nil {
+		return pki.Subject{}, err
 	}
 	if h.alive(ctx, req.Role, req.Name) {
 		return pki.Subject{}, refusal{http.StatusConflict,
@@ -212,6 +212,22 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 		return s, nil
 	}
 	return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not a role", req.Role)}
+}
+
+// nodeAddress parses the address that a server or an agent asks for, and refuses one that no machine can have.
+func (h *Handler) nodeAddress(text string) (netip.Addr, error) {
+	address, err := netip.ParseAddr(text)
+	if err != nil || !h.reachable(address) {
+		return address, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not an address that other nodes can reach", text)}
+	}
+	if address == h.VirtualIP {
+		return address, refusal{http.StatusBadRequest, fmt.Sprintf("%s is the virtual IP: give the machine's own address in --node-ip or --bind", address)}
+	}
+	if primary := dualstack.Family(h.cluster.ClusterCIDR.Addr()); dualstack.Family(address) != primary {
+		return address, refusal{http.StatusBadRequest,
+			fmt.Sprintf("the cluster's nodes reach each other by %s: give such an address first in --node-ip or --bind, not %s", primary, address)}
+	}
+	return address, nil
 }
 
 // reachable reports whether a node can have the address: pods and Services have theirs in ranges of their own.

@@ -17,6 +17,9 @@ type Membership interface {
 	Join(ctx context.Context, name, address string) error
 	// Leader returns the leader's address, and whether this server leads.
 	Leader() (name, address string, self bool)
+	// Members and Locate are those of consensus.Server.
+	Members() []consensus.Member
+	Locate(ctx context.Context, id, address string)
 }
 
 // Member is a server that asks to be a member of the Raft group.
@@ -30,6 +33,20 @@ type Member struct {
 // Redirect is the answer of a server that does not lead.
 type Redirect struct {
 	Leader string `json:"leader"` // host:port; empty if there is none
+	// Members are where the server knows them to be. Without a leader, servers that have moved find each other by them.
+	Members []Member `json:"members,omitempty"`
+}
+
+// redirect names the leader. Without a leader it locates the asking server, whose vote may be missing for one.
+func redirect(ctx context.Context, m Membership, leader string, asking Member) Redirect {
+	answer := Redirect{Leader: leader}
+	if leader == "" {
+		m.Locate(ctx, asking.ID, asking.Address)
+		for _, known := range m.Members() {
+			answer.Members = append(answer.Members, Member{Name: known.Name, ID: known.ID, Address: known.Address})
+		}
+	}
+	return answer
 }
 
 // Members returns the handler by which servers become members. A server can add only itself, which its certificate
@@ -48,7 +65,7 @@ func Members(m Membership, removed func(ctx context.Context, id string) (reason 
 		}
 		_, address, self := m.Leader()
 		if !self {
-			admin.WriteJSON(w, http.StatusMisdirectedRequest, Redirect{address})
+			admin.WriteJSON(w, http.StatusMisdirectedRequest, redirect(r.Context(), m, address, req))
 			return
 		}
 		reason, err := removed(r.Context(), req.ID)
@@ -64,7 +81,10 @@ func Members(m Membership, removed func(ctx context.Context, id string) (reason 
 			admin.WriteJSON(w, http.StatusOK, struct{}{})
 		case errors.Is(err, consensus.ErrLeftBehind):
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "the cluster was recovered from another server, and this one's data is " +
-				"of before: empty its data folder to let it join anew"})
+				"of before: move its data folder aside, and start it with --join and a token; keep that folder, which may have writes " +
+				"that the cluster lacks"})
+		case errors.Is(err, consensus.ErrNameTaken):
+			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": stop one of the two for good"})
 		case errors.Is(err, consensus.ErrIncompatible):
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": install the version that the other servers run"})
 		default:

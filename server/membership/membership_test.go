@@ -105,11 +105,12 @@ func (w *world) serve(t testing.TB, h http.Handler, as pki.Subject) *httptest.Se
 
 func (w *world) put(t testing.TB, obj fsm.Value) {
 	t.Helper()
-	raw, err := kinds.Builtin().ByStore("secrets").Encode(obj)
+	kind := kinds.Builtin().Of(obj)
+	raw, err := kind.Encode(obj)
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := fsm.Command{Ops: []fsm.Op{{Verb: fsm.Create, Resource: "secrets", Namespace: obj.GetNamespace(), Name: obj.GetName(), Raw: raw}}}.Encode()
+	data, err := fsm.Command{Ops: []fsm.Op{{Verb: fsm.Create, Resource: kind.Key("", "").Resource, Namespace: obj.GetNamespace(), Name: obj.GetName(), Raw: raw}}}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -335,6 +336,10 @@ func (g *group) Join(_ context.Context, name, address string) error {
 
 func (g *group) Leader() (name, address string, self bool) { return "s9", "192.0.2.99:6443", g.leader }
 
+func (g *group) Members() []consensus.Member { return nil }
+
+func (g *group) Locate(context.Context, string, string) {}
+
 func TestMembers(t *testing.T) {
 	w := newWorld(t)
 	g := &group{leader: true}
@@ -401,7 +406,7 @@ func TestMembers(t *testing.T) {
 		t.Errorf("a server that lacks a kind: %d %s", code, body)
 	}
 	g.err = consensus.ErrLeftBehind
-	if code, body := ask(&s2, "s2"); code != http.StatusForbidden || !strings.Contains(body, "empty its data folder") {
+	if code, body := ask(&s2, "s2"); code != http.StatusForbidden || !strings.Contains(body, "move its data folder aside") {
 		t.Errorf("one of another history: %d %s", code, body)
 	}
 	g.err = errors.New("no majority")

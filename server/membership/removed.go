@@ -46,6 +46,6 @@ func Removed(v fsm.View, id string) string {
 		return ""
 	}
 	name, _, _ := strings.Cut(id, "/")
-	return fmt.Sprintf("the server %s was removed from the cluster at %s: empty its data folder to let it join anew, with a token "+
-		"of: holt token create --role server", name, data[keyRemoved])
+	return fmt.Sprintf("the server %s was removed from the cluster at %s: move its data folder aside, and start it with --join and a "+
+		"token of: holt token create --role server", name, data[keyRemoved])
 }

@@ -1,14 +1,80 @@
 package membership_test
 
 import (
+	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 )
+
+func (w *world) renew(t *testing.T, id pki.Identity, csr []byte, query string) (got join.Renewal, err error) {
+	t.Helper()
+	tls, err := id.PeerTLS()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := client.New([]string{w.server.URL}, tls, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	err = c.Do(t.Context(), client.Request{Method: http.MethodPost, Path: join.PathRenew, Query: query, Body: csr}, &got)
+	return got, err
+}
+
+func TestRenewForAnotherAddress(t *testing.T) {
+	w := newWorld(t)
+	w.handler.TLSSANs = []string{"192.0.2.101"}
+	agent, _, err := w.join(w.agent, "n1", "192.0.2.9")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, address := range map[string]string{"n1": "192.0.2.9", "live": "192.0.2.10", "down": "192.0.2.11"} {
+		w.put(t, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name},
+			Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}}}})
+	}
+	csr, _, err := pki.NewRequest()
+	if err != nil {
+		t.Fatal(err)
+	}
+	refused := func(alive, address, want string) {
+		t.Helper()
+		w.mu.Lock()
+		w.alive = map[string]bool{"agent/" + alive: true}
+		w.mu.Unlock()
+		if _, err := w.renew(t, agent, csr, "address="+address); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s while %s lives: %v, want %q", address, alive, err, want)
+		}
+	}
+	refused("n1", "192.0.2.20", "still lives at another address")
+	for address, want := range map[string]string{
+		"192.0.2.1": "a server's address", "192.0.2.100": "virtual IP", "192.0.2.101": "--tls-san",
+		"192.0.2.10": "the live node live", "192.0.2.11": "the node down, and the request came from 127.0.0.1",
+		"10.43.0.1": "not an address", "10.42.0.7": "not an address", "127.0.0.1": "not an address", "kubernetes": "not an address",
+		"": "not an address", "2001:db8::1": "by IPv4",
+	} {
+		refused("live", address, want)
+	}
+	got, err := w.renew(t, agent, csr, "address=192.0.2.20")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, err := pki.ParseCertificate(got.Certificate)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(cert.Subject, cert.DNSNames, cert.IPAddresses); got != "CN=system:node:n1,O=system:nodes [n1] [192.0.2.20]" {
+		t.Errorf("the certificate is for %s", got)
+	}
+}
 
 func TestRenew(t *testing.T) {
 	w := newWorld(t)
@@ -24,19 +90,7 @@ func TestRenew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	renew := func(id pki.Identity, body []byte) (join.Renewal, error) {
-		var got join.Renewal
-		tls, err := id.PeerTLS()
-		if err != nil {
-			t.Fatal(err)
-		}
-		c, err := client.New([]string{w.server.URL}, tls, "test")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		return got, c.Do(t.Context(), client.Request{Method: http.MethodPost, Path: join.PathRenew, Body: body}, &got)
-	}
+	renew := func(id pki.Identity, body []byte) (join.Renewal, error) { return w.renew(t, id, body, "") }
 	got, err := renew(agent, csr)
 	if err != nil {
 		t.Fatal(err)

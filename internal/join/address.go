@@ -1,0 +1,60 @@
+package join
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/internal/pki"
+)
+
+// RenewAddress is the query parameter of PathRenew by which an agent asks for another address.
+const RenewAddress = "address"
+
+// originalTimeout bounds the wait for an answer from a former address.
+const originalTimeout = 2 * time.Second
+
+// Address returns the address that a server or an agent had when it got its certificate, or the zero value.
+func Address(id pki.Identity) netip.Addr {
+	cert, err := pki.ParseCertificate(id.CertPEM)
+	if err != nil {
+		return netip.Addr{}
+	}
+	at := 0
+	if slices.Contains(cert.Subject.Organization, pki.ServersGroup) {
+		at = 2 // after the loopback address and the address of the API's Service
+	}
+	if at >= len(cert.IPAddresses) {
+		return netip.Addr{}
+	}
+	address, _ := netip.AddrFromSlice(cert.IPAddresses[at])
+	return address.Unmap()
+}
+
+// CheckOriginal fails if a process answers at the other address under the name of id. Then dataDir, or the data folder
+// of that process, is a copy.
+func CheckOriginal(ctx context.Context, id pki.Identity, dataDir string, other netip.AddrPort) error {
+	own, err := pki.ParseCertificate(id.CertPEM)
+	if err != nil {
+		return err
+	}
+	config, err := id.PeerTLS()
+	if err != nil {
+		return err
+	}
+	bounded, cancel := context.WithTimeout(ctx, originalTimeout)
+	defer cancel()
+	conn, err := (&tls.Dialer{Config: config}).DialContext(bounded, "tcp", other.String())
+	if err != nil {
+		return ctx.Err()
+	}
+	defer conn.Close()
+	if name := own.Subject.CommonName; conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName == name {
+		return fmt.Errorf("%s still runs at %s, so one of the two data folders is a copy: stop that machine for good, "+
+			"or move %s aside and join with another --name", name, other.Addr(), dataDir)
+	}
+	return nil
+}
