@@ -57,12 +57,16 @@ func (c *Config) load(ctx context.Context) (credentials, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && len(c.Join) > 0:
 		return c.joinCluster(ctx)
+	case errors.Is(err, fs.ErrNotExist) && hasState(c):
+		return credentials{}, fmt.Errorf("%s has a cluster's state, but %s has no certificate: put that folder back, or start with "+
+			"--join and a token if another server runs, or restore a backup into another --data-dir; keep %[1]s, which may be "+
+			"the only copy", c.DataDir, c.path(identityDir))
 	case errors.Is(err, fs.ErrNotExist):
 		return c.createCluster(time.Now())
 	case err != nil:
 		return credentials{}, fmt.Errorf("the server's certificates: %w", err)
 	}
-	mine := join.Member{Role: "server", Prefix: auth.ServerPrefix, Name: c.Name, Address: c.Bind, AddressFlag: "--bind"}
+	mine := join.Member{Role: "server", Prefix: auth.ServerPrefix, Name: c.Name}
 	if err := mine.Owns(id, c.DataDir, c.Token); err != nil {
 		return credentials{}, err
 	}
@@ -78,7 +82,17 @@ func (c *Config) load(ctx context.Context) (credentials, error) {
 		return credentials{}, err
 	}
 	f, err := c.loadInitialCluster(ring)
-	return credentials{id, key, ring, f}, err
+	creds := credentials{id, key, ring, f}
+	if before := join.Address(id); err == nil && before != c.Bind {
+		return moveCertificate(ctx, c, creds, before)
+	}
+	return creds, err
+}
+
+// hasState reports whether Raft has used the data folder. A new cluster would replace its gossip key and its ranges.
+func hasState(c *Config) bool {
+	entries, _ := os.ReadDir(c.path(raftDir)) // Raft reports a folder that cannot be read
+	return len(entries) > 0
 }
 
 // joinCluster joins the cluster, waiting for a server that answers.

@@ -71,6 +71,7 @@ func (j *joiner) becomeReady(ctx context.Context) error {
 	}{
 		{"becoming a member", j.ensureMember},
 		{"catching up", j.catchUp},
+		{"giving the cluster its address", j.ensureMember},
 		{"becoming a voter", func(context.Context) error { return j.awaitVote(&votesBy) }},
 		{"updating the certificate", j.updateCertificate},
 		{"writing the administrator's files", func(context.Context) error { return j.writeFiles() }},
@@ -149,7 +150,7 @@ func (j *joiner) stayMember(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if _, address, _ := j.raft.Leader(); address != "" {
+		if _, address, _ := j.raft.Leader(); address != "" && !j.raft.Moved() {
 			heard = time.Now()
 		}
 		if time.Since(heard) < rejoinAfter {
@@ -161,11 +162,15 @@ func (j *joiner) stayMember(ctx context.Context) error {
 	}
 }
 
-// ensureMember asks the leader to add this server. It does nothing if the server has a leader, since a leader speaks
-// only to members, or if it is the only member.
+// ensureMember asks the leader to add this server, or to record its new address. Otherwise it does nothing if the server
+// has a leader, since a leader speaks only to members, or if it is the only member.
 func (j *joiner) ensureMember(ctx context.Context) error {
-	if _, address, _ := j.raft.Leader(); address != "" {
+	_, leader, self := j.raft.Leader()
+	if leader != "" && !j.raft.Moved() {
 		return nil
+	}
+	if self {
+		return j.raft.Join(ctx, j.cfg.Name, j.cfg.address())
 	}
 	members := j.raft.Members()
 	if len(members) == 1 && members[0].ID == j.raft.Status().ID {
@@ -174,6 +179,9 @@ func (j *joiner) ensureMember(ctx context.Context) error {
 	client := &http.Client{Transport: transport(j.tls)}
 	defer client.CloseIdleConnections()
 	targets := slices.DeleteFunc(slices.Concat(j.cfg.Join, j.serverURLs()), func(url string) bool { return url == j.cfg.url() })
+	if leader != "" {
+		targets = []string{"https://" + leader}
+	}
 	if len(targets) == 0 {
 		return errors.New("the server is in no cluster, though it has the certificate of one: name a server of it with --join")
 	}
@@ -188,7 +196,7 @@ func (j *joiner) ensureMember(ctx context.Context) error {
 		}
 		errs = errors.Join(errs, err)
 	}
-	return errs
+	return fmt.Errorf("%w; if the other servers have new addresses, name one of them with --join", errs)
 }
 
 // ask sends the request to one server. A server that does not lead returns the address of the leader.
@@ -208,7 +216,10 @@ func (j *joiner) ask(ctx context.Context, client *http.Client, server string) (l
 		return "", err
 	}
 	defer resp.Body.Close()
-	var answer struct{ Leader, Error string }
+	var answer struct {
+		membership.Redirect
+		join.Refusal
+	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&answer); err != nil {
 		return "", fmt.Errorf("%s: %s", server, resp.Status)
 	}
@@ -218,5 +229,10 @@ func (j *joiner) ask(ctx context.Context, client *http.Client, server string) (l
 	case http.StatusForbidden:
 		return "", fmt.Errorf("%w: %s (its data folder is %s)", join.ErrRefused, answer.Error, j.cfg.DataDir)
 	}
+	var wg sync.WaitGroup
+	for _, m := range answer.Members {
+		wg.Go(func() { j.raft.Locate(ctx, m.ID, m.Address) })
+	}
+	wg.Wait()
 	return answer.Leader, fmt.Errorf("%s: %s %s", server, resp.Status, answer.Error)
 }

@@ -36,13 +36,17 @@ func (k *adminKubeconfig) write() error {
 	if err != nil {
 		return err
 	}
-	pair, err := cluster.Authority.Issue(pki.Subject{User: auth.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
+	return k.issue(cluster.Authority)
+}
+
+func (k *adminKubeconfig) issue(authority *pki.Authority) error {
+	pair, err := authority.Issue(pki.Subject{User: auth.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
 	if err != nil {
 		return err
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.save(pki.Identity{Pair: pair, AuthorityPEM: cluster.Authority.CertPEM}.Kubeconfig(k.cfg.clientURL(), auth.AdminUser))
+	return k.save(pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.Kubeconfig(k.cfg.clientURL(), auth.AdminUser))
 }
 
 // run adds the contexts of new servers until ctx ends. A deleted kubeconfig stays deleted.

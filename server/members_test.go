@@ -121,7 +121,7 @@ func TestServersComeAndGo(t *testing.T) {
 		t.Errorf("members after the removal: %+v", all)
 	}
 	endsWith(t, gone, "the server s3 was removed from the cluster")
-	endsWith(t, start(t, third), "empty its data folder")
+	endsWith(t, start(t, third), "move its data folder aside")
 	third.DataDir = filepath.Join(t.TempDir(), "anew")
 	run(t, third)
 	if m := members(t, at)["s3"]; m.Role != "voter" || !m.Alive {

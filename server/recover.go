@@ -69,10 +69,6 @@ func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error
 	if !ok {
 		return nil, me, fmt.Errorf("%s is the data folder of %s, not of a server: name a server's with --data-dir", c.DataDir, cert.Subject.CommonName)
 	}
-	fingerprint, err := pki.Fingerprint(id.AuthorityPEM)
-	if err != nil {
-		return nil, me, err
-	}
 	if _, err := os.Stat(c.path(raftDir)); errors.Is(err, fs.ErrNotExist) {
 		return nil, me, fmt.Errorf("%s holds no state: the server has never been a member of its cluster", c.DataDir)
 	}
@@ -83,13 +79,13 @@ func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error
 	if err != nil {
 		return nil, me, err
 	}
-	s, err := consensus.OpenSurvivor(consensus.Config{Name: name, Cluster: fingerprint, DataDir: c.path(raftDir),
-		Keys: encryption.NewHolder(ring), Log: c.Log})
-	if errors.Is(err, consensus.ErrMissingKey) {
-		err = fmt.Errorf("%w. The key ring is %s. %s", err, c.Keyring, keyring.Advice(c.Keyring))
-	}
+	disk, err := stoppedConsensus(c, name, id, ring)
 	if err != nil {
-		return nil, me, fmt.Errorf("%s: %w", c.DataDir, err)
+		return nil, me, err
+	}
+	s, err := consensus.OpenSurvivor(disk)
+	if err != nil {
+		return nil, me, fmt.Errorf("%s: %w", c.DataDir, withKeyAdvice(err, c.Keyring))
 	}
 	me = Survivor{Name: name, Members: s.Members, Index: s.Index, Term: s.Term}
 	for _, m := range s.Members {
@@ -98,4 +94,18 @@ func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error
 		}
 	}
 	return s, me, nil
+}
+
+// stoppedConsensus describes the Raft storage of a server that does not run.
+func stoppedConsensus(c *Config, name string, id pki.Identity, ring encryption.Ring) (consensus.Config, error) {
+	fingerprint, err := pki.Fingerprint(id.AuthorityPEM)
+	return consensus.Config{Name: name, Cluster: fingerprint, DataDir: c.path(raftDir), Keys: encryption.NewHolder(ring), Log: c.Log}, err
+}
+
+// withKeyAdvice adds the next step to the error of a missing key.
+func withKeyAdvice(err error, ring string) error {
+	if errors.Is(err, consensus.ErrMissingKey) {
+		return fmt.Errorf("%w. The key ring is %s. %s", err, ring, keyring.Advice(ring))
+	}
+	return err
 }

@@ -159,11 +159,6 @@ func TestOneServer(t *testing.T) {
 	if err := server.Run(ctx, other); err == nil || !strings.Contains(err.Error(), "--name s1") {
 		t.Errorf("another server's folder: %v", err)
 	}
-	moved := c
-	moved.Bind = netip.MustParseAddr("127.99.0.1")
-	if err := server.Run(ctx, moved); err == nil || !strings.Contains(err.Error(), "--bind 127.99.0.1") {
-		t.Errorf("another address: %v", err)
-	}
 
 	run(t, c)
 	var after corev1.Service

@@ -1,0 +1,76 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/membership"
+)
+
+// moveCertificate gives a server that had another address a certificate and a kubeconfig for c.Bind. It signs with the CA
+// in its own data folder, because the other servers cannot reach it before, and may have moved too.
+func moveCertificate(ctx context.Context, c *Config, creds credentials, before netip.Addr) (credentials, error) {
+	if err := c.validateRanges(); err != nil {
+		return creds, fmt.Errorf("the server had the address %s, and cannot move to %s: %w", before, c.Bind, err)
+	}
+	// Two processes of one data folder would vote twice in a term.
+	if err := join.CheckOriginal(ctx, creds.Identity, c.DataDir, netip.AddrPortFrom(before, c.Port)); err != nil {
+		return creds, err
+	}
+	authority, err := storedAuthority(c, creds)
+	if errors.Is(err, consensus.ErrNotAServer) || errors.Is(err, membership.ErrNoCluster) { // its first start was cut short
+		if len(c.Join) > 0 && c.Token != "" {
+			return c.joinCluster(ctx)
+		}
+		err = errors.New("it has no state yet: start it with --join and a token of: holt token create --role server")
+	}
+	if err != nil {
+		return creds, fmt.Errorf("the server had the address %s, and needs a certificate for %s: %w", before, c.Bind, err)
+	}
+	identity, err := pki.NewHolder(creds.Identity)
+	if err != nil {
+		return creds, err
+	}
+	self := func() []consensus.Member { return []consensus.Member{{Name: c.Name, Address: c.address()}} }
+	kubeconfig := &adminKubeconfig{cfg: c, members: self}
+	renewal := &certificateRenewal{cfg: c, writeKubeconfig: func() error { return kubeconfig.issue(authority) }}
+	sign := func(_ context.Context, csr []byte) ([]byte, error) {
+		return authority.Sign(csr, c.subject(), time.Now())
+	}
+	if err := identity.Renew(ctx, sign, renewal.save); err != nil {
+		return creds, fmt.Errorf("the certificate for the address %s: %w", c.Bind, err)
+	}
+	c.Log.Warn("the server has another address; its certificate and admin.kubeconfig have it now, but copies of that file do not",
+		"address", c.Bind, "before", before)
+	creds.Identity = identity.Identity()
+	return creds, nil
+}
+
+// storedAuthority reads the cluster's CA from the data folder, before Raft runs.
+func storedAuthority(c *Config, creds credentials) (*pki.Authority, error) {
+	if f := creds.initial; f != nil {
+		return pki.LoadAuthority(f.CACert, f.CAKey)
+	}
+	disk, err := stoppedConsensus(c, c.Name, creds.Identity, creds.ring)
+	if err != nil {
+		return nil, err
+	}
+	store := fsm.New(kinds.Builtin().Schema(), 0)
+	err = consensus.ReadState(disk, store, func(v fsm.View) bool {
+		_, err := membership.LoadCluster(v)
+		return err == nil
+	})
+	if err != nil {
+		return nil, withKeyAdvice(err, c.Keyring)
+	}
+	cluster, err := membership.LoadCluster(store.View())
+	return cluster.Authority, err
+}
