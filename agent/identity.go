@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
@@ -36,7 +38,7 @@ func (c *Config) identify(ctx context.Context) (pki.Identity, join.Grant, error)
 	if err != nil {
 		return id, g, fmt.Errorf("the node's certificate: %w", err)
 	}
-	mine := join.Member{Role: "agent", Prefix: nodePrefix, Name: c.Name, Address: c.NodeIP, AddressFlag: "--node-ip"}
+	mine := join.Member{Role: "agent", Prefix: nodePrefix, Name: c.Name}
 	if err := mine.Owns(id, c.DataDir, c.Token); err != nil {
 		return id, g, err
 	}
@@ -56,7 +58,11 @@ func (c *Config) identify(ctx context.Context) (pki.Identity, join.Grant, error)
 	if err := json.Unmarshal(data, &g); err != nil {
 		return id, g, fmt.Errorf("%s: %w", c.data(grantFile), err)
 	}
-	return id, g, nil
+	if join.Address(id) != c.NodeIP {
+		g.Servers = slices.Concat(c.Join, g.Servers) // the servers may have moved too, so --join is asked first
+		id, err = moveCertificate(ctx, c, id, g.Servers)
+	}
+	return id, g, err
 }
 
 func (c *Config) joinCluster(ctx context.Context) (pki.Identity, join.Grant, error) {
@@ -86,9 +92,10 @@ func (c *Config) joinCluster(ctx context.Context) (pki.Identity, join.Grant, err
 }
 
 // renewed gets a certificate for a signing request from any server, which knows the node by the one it has.
-func renewed(ctx context.Context, c *client.Client, csr []byte) ([]byte, error) {
+func renewed(ctx context.Context, c *client.Client, csr []byte, query url.Values) ([]byte, error) {
 	var answer join.Renewal
-	err := c.Do(ctx, client.Request{Method: http.MethodPost, Path: join.PathRenew, Body: csr, ContentType: "application/x-pem-file"}, &answer)
+	err := c.Do(ctx, client.Request{Method: http.MethodPost, Path: join.PathRenew, Query: query.Encode(), Body: csr,
+		ContentType: "application/x-pem-file"}, &answer)
 	return answer.Certificate, err
 }
 
@@ -97,12 +104,16 @@ func (c *Config) keep(id pki.Identity, g join.Grant) error {
 	if err := os.MkdirAll(c.DataDir, 0o700); err != nil {
 		return err
 	}
+	if err := saveGrant(c, g); err != nil {
+		return err
+	}
+	return id.Save(c.data(identityDir))
+}
+
+func saveGrant(c *Config, g join.Grant) error {
 	data, err := json.Marshal(g)
 	if err != nil {
 		return err
 	}
-	if err := datadir.WriteFile(c.data(grantFile), data); err != nil {
-		return err
-	}
-	return id.Save(c.data(identityDir))
+	return datadir.WriteFile(c.data(grantFile), data)
 }

@@ -38,9 +38,12 @@ func (a *agent) register(ctx context.Context, registrar *node.Registrar) error {
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
 		a.Log.Warn("no server answers; the node goes on as it was registered last", "pods", before.Spec.PodCIDR)
 		a.node = before
-		return nil
+		return checkOriginal(ctx, a)
 	}
 	if err != nil {
+		return err
+	}
+	if err := checkOriginal(ctx, a); err != nil {
 		return err
 	}
 	data, err := json.Marshal(a.node)
@@ -61,7 +64,7 @@ func registered(file string) (*corev1.Node, error) {
 		err = json.Unmarshal(data, n)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; remove it", file, err)
+		return nil, fmt.Errorf("%s: %w; remove that one file, which the agent writes again", file, err)
 	}
 	return n, nil
 }

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"net/netip"
-	"slices"
 	"sync"
 
 	"github.com/holt-project/holt/agent/proxy"
@@ -28,6 +27,8 @@ func startProxy(a *agent, inherited *proxy.Handover) (*proxy.Proxy, error) {
 // feedProxy passes Services to the proxy, and the servers' addresses to the client.
 // It calls fed after each batch of Services.
 func feedProxy(ctx context.Context, wg *sync.WaitGroup, a *agent, fed func()) {
+	endpoints := newSignal()
+	wg.Go(func() { followServers(ctx, a, endpoints) })
 	wg.Go(func() {
 		select {
 		case <-a.cluster.nodes.Synced(): // no Service may capture or dial their addresses
@@ -36,7 +37,7 @@ func feedProxy(ctx context.Context, wg *sync.WaitGroup, a *agent, fed func()) {
 		}
 		a.proxy.UpdateTopology()
 		a.cluster.feed.Follow(ctx, func(changed []servicefeed.Entry) {
-			a.client.SetServers(a.cluster.servers(slices.Concat(a.grant.Servers, a.Join)))
+			endpoints.raise()
 			a.proxy.Update(changed)
 			fed()
 		})
