@@ -30,11 +30,18 @@ func parsePair[T any](flag, value string, parse func(string) (T, error)) (primar
 	return primary, secondary, err
 }
 
-// addresses returns the addresses of the flag. Without the flag it returns the address of the default route, in the
-// family of like or of a server to join. If neither is known, IPv4 comes first.
-func (n *nodeFlags) addresses(flag string, like netip.Addr) (primary, secondary netip.Addr, err error) {
+// addresses returns the addresses of the flag. Without the flag it returns the address that dataDir was used with, if the
+// machine still has it, and otherwise the address of the default route. The family is that of the former address, of like
+// or of a server to join.
+func (n *nodeFlags) addresses(flag, dataDir string, like netip.Addr) (primary, secondary netip.Addr, err error) {
 	if n.address != "" {
 		return parsePair(flag, n.address, netip.ParseAddr)
+	}
+	if before := certifiedAddress(dataDir); before.IsValid() {
+		if !machineLacks(before) {
+			return before, secondary, nil
+		}
+		like = before
 	}
 	for _, s := range n.join {
 		url, _ := join.URL(s) // the node's own validation reports it
@@ -42,16 +49,26 @@ func (n *nodeFlags) addresses(flag string, like netip.Addr) (primary, secondary 
 			like = at.Addr()
 		}
 	}
+	if primary = defaultAddress(like); !primary.IsValid() {
+		err = fmt.Errorf("there is no default route to take the node's address from: give it with %s", flag)
+	}
+	return primary, secondary, err
+}
+
+// defaultAddress returns the address of the default route in the family of like, or the zero value. Without like, IPv4
+// comes first.
+func defaultAddress(like netip.Addr) netip.Addr {
 	for _, outside := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} {
 		if like.IsValid() && like.Is6() != (outside[0] == '[') {
 			continue
 		}
 		// Nothing is sent: connecting a datagram socket asks the routing table for the address of the way out.
 		if conn, err := net.Dial("udp", outside); err == nil {
-			return node.StableAddress(conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()), secondary, conn.Close()
+			defer conn.Close()
+			return node.StableAddress(conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap())
 		}
 	}
-	return primary, secondary, fmt.Errorf("there is no default route to take the node's address from: give it with %s", flag)
+	return netip.Addr{}
 }
 
 // setServerAddresses reads --bind and the ranges. The defaults of each follow the family of the others.
@@ -69,7 +86,7 @@ func setServerAddresses(cmd *cobra.Command, n *nodeFlags, c *server.Config) (err
 		return err
 	}
 	var second netip.Addr
-	if c.Bind, second, err = n.addresses("--bind", cmp.Or(c.ClusterCIDR, c.ServiceCIDR).Addr()); err != nil {
+	if c.Bind, second, err = n.addresses("--bind", c.DataDir, cmp.Or(c.ClusterCIDR, c.ServiceCIDR).Addr()); err != nil {
 		return err
 	}
 	if second.IsValid() {

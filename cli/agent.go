@@ -29,7 +29,7 @@ ends or is killed, and it finds them again.`,
 			if err := n.load(cmd); err != nil {
 				return err
 			}
-			if c.NodeIP, c.SecondaryNodeIP, err = n.addresses("--node-ip", netip.Addr{}); err != nil {
+			if c.NodeIP, c.SecondaryNodeIP, err = n.addresses("--node-ip", c.DataDir, netip.Addr{}); err != nil {
 				return err
 			}
 			if c.Name, c.Token, err = n.resolve(); err != nil {
@@ -39,7 +39,8 @@ ends or is killed, and it finds them again.`,
 			if c.Upgrades, err = n.upgrades(c.DataDir, n.ready.Load); err != nil {
 				return err
 			}
-			return c.Upgrades.Run(cmd.Context(), func(ctx context.Context) error { return agent.Run(ctx, c) })
+			return n.runAt(cmd.Context(), "--node-ip", c.DataDir, c.NodeIP, c.Upgrades,
+				func(ctx context.Context) error { return agent.Run(ctx, c) })
 		},
 	}
 	n.add(cmd, "node-ip", "address at which other nodes reach this one, or one of each IP family with a comma")

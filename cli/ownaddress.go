@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/upgrade"
+)
+
+// addressInterval is how often a server or an agent checks that the machine still has its address.
+const addressInterval = 2 * time.Second
+
+// machineLacks reports whether no socket can have the address.
+func machineLacks(address netip.Addr) bool {
+	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(address, 0)))
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return errors.Is(err, syscall.EADDRNOTAVAIL)
+}
+
+// certifiedAddress returns the address in the data folder's certificate, or the zero value.
+func certifiedAddress(dataDir string) netip.Addr {
+	id, _ := pki.LoadIdentity(filepath.Join(dataDir, identityDir)) // the server or the agent reports a damaged file
+	return join.Address(id)
+}
+
+// ownAddress is the address of a server or an agent.
+type ownAddress struct {
+	netip.Addr
+	// flag names it. given says that the flag was set; otherwise the address follows the default route.
+	flag  string
+	given bool
+}
+
+// runAt runs work, and ends it with an error when the machine has exchanged the address for another. The next start then
+// takes the new one. work goes on if a start would find no better address: the loss may be a cable that is put back.
+func (n *nodeFlags) runAt(ctx context.Context, flag, dataDir string, address netip.Addr, upgrades *upgrade.Process,
+	work func(context.Context) error) error {
+	a := ownAddress{address, flag, n.address != ""}
+	if certifiedAddress(dataDir).IsValid() && dualstack.IsHost(a.Addr) && machineLacks(a.Addr) { // before the certificate follows
+		return a.missing()
+	}
+	watching, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	var changed error
+	wg.Go(func() {
+		defer stop()
+		changed = a.watch(watching)
+	})
+	err := upgrades.Run(watching, work)
+	stop()
+	wg.Wait()
+	return errors.Join(err, changed)
+}
+
+func (a ownAddress) missing() error {
+	if !a.given {
+		return fmt.Errorf("this machine does not have the address %s, and has no other with a default route: check its network", a.Addr)
+	}
+	return fmt.Errorf("this machine does not have the address %s: correct %s, or leave it out to follow the default route, "+
+		"and start again; the data folder moves to the new address", a.Addr, a.flag)
+}
+
+func (a ownAddress) watch(ctx context.Context) error {
+	tick := time.NewTicker(addressInterval)
+	defer tick.Stop()
+	for warned := false; ; {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+		lost := machineLacks(a.Addr)
+		if lost && !a.given {
+			if next := defaultAddress(a.Addr); next.IsValid() && next != a.Addr {
+				return fmt.Errorf("the machine's address has changed from %s to %s: the next start takes the new one", a.Addr, next)
+			}
+		}
+		if lost && !warned {
+			slog.Error("other machines cannot reach this one", "error", a.missing())
+		}
+		warned = lost
+	}
+}
