@@ -94,7 +94,7 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 		for _, role := range []string{pki.RoleServer, pki.RoleAgent} {
 			if (Service{Role: role}).cluster(i.Root) != "" {
 				return nil, nil, fmt.Errorf("holt %s has run here without a unit; stop it and write its flags into %s, "+
-					"or remove its data with: holt reset", role, configFile(role))
+					"which keeps its data; %s", role, configFile(role), resetAdvice)
 			}
 		}
 		services = []Service{{Role: token.Role}}
@@ -104,8 +104,8 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 	}
 	at := slices.IndexFunc(services, func(s Service) bool { return s.Role == token.Role })
 	if at < 0 {
-		return nil, nil, fmt.Errorf("the token has the role %s, but this machine has the role %s; use another token, or first run: holt reset",
-			token.Role, services[0].Role)
+		return nil, nil, fmt.Errorf("the token has the role %s, but this machine has the role %s; use another token; %s",
+			token.Role, services[0].Role, resetAdvice)
 	}
 	s := &services[at]
 	maps.Copy(config, s.Config)
@@ -129,6 +129,9 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 	return services, writes, nil
 }
 
+// resetAdvice ends the messages whose last resort is a reset.
+const resetAdvice = "to start over, see with holt reset --dry-run which state, keys and volumes a reset would delete"
+
 // checkJoin refuses a new configuration with which the service would not enter the cluster that the user means.
 func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token) error {
 	if servers, ok := i.Settings["join"].(string); ok {
@@ -137,7 +140,7 @@ func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token)
 				return fmt.Errorf("--join: %w", err)
 			}
 		}
-		if config["token-file"] == nil && config["token"] == nil {
+		if config["token-file"] == nil && config["token"] == nil && s.cluster(i.Root) == "" {
 			return errors.New("--join needs --token-file: copy server-token or agent-token from /var/lib/holt/server of the first machine")
 		}
 	}
@@ -148,7 +151,7 @@ func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token)
 		return errors.New("a token needs --join https://HOST:6443")
 	}
 	if own := s.cluster(i.Root); own != "" && own != token.Fingerprint {
-		return errors.New("this machine belongs to another cluster than the token; to leave that cluster, run: holt reset")
+		return errors.New("this machine belongs to another cluster than the token; use a token of its own cluster; " + resetAdvice)
 	}
 	return nil
 }

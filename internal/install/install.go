@@ -134,7 +134,7 @@ func (i *Installer) start(ctx context.Context, unit string, restart bool) error 
 	_, _ = fmt.Fprintf(i.Out, "Waiting for %[1]s. Its log: journalctl -fu %[1]s\n", unit)
 	if err := i.systemctl(ctx, verb, unit); err != nil {
 		log, _ := i.Command(ctx, "journalctl", "--unit", unit, "--lines=15", "--output=cat", "--no-pager")
-		return fmt.Errorf("%w\n%s\nsystemd keeps trying; repeat the command with corrected flags, or remove Holt with: holt reset", err, log)
+		return fmt.Errorf("%w\n%s\nsystemd keeps trying; repeat the command with corrected flags, which keeps all data; %s", err, log, resetAdvice)
 	}
 	return nil
 }

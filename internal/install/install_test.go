@@ -167,6 +167,15 @@ func TestAPackageKeepsItsFiles(t *testing.T) {
 	}
 }
 
+func TestAMachineThatHasJoinedGetsAnotherServerWithoutAToken(t *testing.T) {
+	m := newMachine(t)
+	m.install("holt@server")
+	m.enrol("server")
+	m.join("")
+	m.install("holt@server")
+	m.equal("agent: true\njoin: 10.0.0.1\n", m.files()[configFile("server")])
+}
+
 func TestARefusalChangesNothing(t *testing.T) {
 	for want, prepare := range map[string]func(*machine){
 		"systemd does not run":   func(m *machine) { m.must(os.RemoveAll(m.Root + "/run")) },
