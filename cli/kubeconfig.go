@@ -32,7 +32,7 @@ The user has the rights that roles give to the name and the groups. holt revoke 
 				return fmt.Errorf("--server %q: write https://HOST:PORT", server)
 			}
 			if _, err := os.Lstat(file); err == nil {
-				return fmt.Errorf("--file %s exists: remove it, or choose another name", file)
+				return fmt.Errorf("--file %s exists: choose another name, or move that file aside", file)
 			}
 			c, err := connect(cmd.Context(), admin)
 			if err != nil {

@@ -86,9 +86,9 @@ func newMemberRemove(kubeconfig *string) *cobra.Command {
 		Short: "Take a server out of the cluster for good",
 		Long: `Take a server out of the cluster for good.
 
-Its process ends, and its data folder is refused from then on: with an empty one it can join anew. If it
-leads, it hands leadership over first. Nothing is removed if the servers that answer would be no majority
-afterwards; with --force it is, and the cluster stands still until enough servers are back.`,
+Its process ends, and its data folder is refused from then on: move that folder aside to join anew with
+--join and a token. If it leads, it hands leadership over first. Nothing is removed if the servers that answer
+would be no majority afterwards; with --force it is, and the cluster stands still until enough servers are back.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return fmt.Errorf("holt member remove needs the name of one server; holt member list shows them")

@@ -30,8 +30,11 @@ which nobody can say any more whether they were committed. What the lost majorit
 server had not received yet is lost: if several servers are left, take the one with the highest term, and of
 these the one with the highest entry; the command prints both before it asks.
 
-The other servers are refused afterwards, also with their old data: empty their data folders, and let them
-join anew. Do not start them before: two of them could still be a majority of the old cluster.`,
+The other servers are refused afterwards, also with their old data: move their data folders aside, and let
+them join anew. Do not start them before: two of them could still be a majority of the old cluster. Keep those
+folders until you have checked the cluster: they may have writes and backups that this server lacks.
+
+Servers that only have new addresses need no recovery: start them with --join and one of the new addresses.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c := server.Config{DataDir: dataDir, Keyring: keyring, Log: slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
@@ -93,7 +96,8 @@ func printRecovered(out io.Writer, s server.Survivor, dataDir string) error {
 Next:
   start it as before: holt server --data-dir %[2]s ...
   holt token create --role server --kubeconfig %[2]s/admin.kubeconfig
-  empty the data folders of the other servers, and start each with --join https://%[3]s and that token
+  move the data folders of the other servers aside, and start each with --join https://%[3]s and that token
+  keep those folders until you have checked the cluster: they may have writes and backups that %[1]s lacks
 `, s.Name, dataDir, s.Address)
 	return err
 }

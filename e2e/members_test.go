@@ -95,7 +95,7 @@ func TestServersComeAndGo(t *testing.T) {
 	case <-time.After(bound):
 		t.Errorf("the removed server runs on; it printed:\n%s", out)
 	}
-	refused(t, args, "the server stranger was removed", "empty its data folder", "holt token create --role server")
+	refused(t, args, "the server stranger was removed", "move its data folder aside", "holt token create --role server")
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 	_, err := c.AwaitSameState(within(t, bound))
 	must(t, err)

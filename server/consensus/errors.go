@@ -49,8 +49,8 @@ var (
 	ErrInUse = disk.ErrInUse
 	// ErrForeign says that the data folder belongs to another cluster or server.
 	ErrForeign = errors.New("the data folder belongs to another cluster or server")
-	// ErrDamaged says that the data folder cannot be read. Join with an empty folder to get the state from the
-	// other servers.
+	// ErrDamaged says that the data folder cannot be read. If other servers have the state, the server can join
+	// with a new folder.
 	ErrDamaged = disk.ErrDamaged
 	// ErrMissingKey says that the data folder is whole, but sealed with a key that Config.Keys lacks. The error names it.
 	ErrMissingKey = disk.ErrMissingKey
@@ -58,8 +58,8 @@ var (
 
 // ErrDiverged says that this server's state is not what the log makes of it on the others. Open fails with it too, from
 // then on.
-var ErrDiverged = errors.New("the state of this server has diverged from that of the others: empty its data folder " +
-	"and join again")
+var ErrDiverged = errors.New("the state of this server has diverged from that of the others: move its data folder " +
+	"aside, and start it with --join and a token; keep that folder until the cluster is healthy")
 
 // NotLeaderError is ErrNotLeader with the leader, if it is known.
 type NotLeaderError struct {
