@@ -140,7 +140,7 @@ func (a *agent) run(ctx context.Context) error {
 	wg.Go(func() { a.pool.Run(ctx, func() []string { return gossipPeers(a.client.Servers(), a.GossipPort) }) })
 
 	wg.Go(func() {
-		sign := func(ctx context.Context, csr []byte) ([]byte, error) { return renewed(ctx, a.client, csr) }
+		sign := func(ctx context.Context, csr []byte) ([]byte, error) { return renewed(ctx, a.client, csr, nil) }
 		a.id.Keep(ctx, sign, func(id pki.Identity) error { return id.Save(a.data(identityDir)) }, a.Log)
 	})
 

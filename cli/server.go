@@ -53,7 +53,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 				if c.Upgrades, err = n.upgrades(c.DataDir, n.ready.Load); err != nil {
 					return err
 				}
-				return c.Upgrades.Run(cmd.Context(), func(ctx context.Context) error { return server.Run(ctx, c) })
+				return n.runAt(cmd.Context(), "--bind", c.DataDir, c.Bind, c.Upgrades, func(ctx context.Context) error { return server.Run(ctx, c) })
 			}
 			agent, err := newLocalAgent(c, agentConfig, n.logLevel)
 			if err != nil {
@@ -63,7 +63,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 			if agent.server.Upgrades, err = n.upgrades(c.DataDir, func() bool { return n.ready.Load() && agent.ready.Load() }); err != nil {
 				return err
 			}
-			return agent.server.Upgrades.Run(cmd.Context(), agent.runWithServer)
+			return n.runAt(cmd.Context(), "--bind", c.DataDir, c.Bind, agent.server.Upgrades, agent.runWithServer)
 		},
 	}
 	cmd.AddCommand(newServerRecover())

@@ -156,14 +156,11 @@ func (s *server) open() error {
 		Transport: s.listener.Streams(), Bootstrap: s.creds.initial != nil, Keys: s.keys, Log: s.cfg.Log,
 		Timing: consensus.Timing{Heartbeat: s.cfg.HeartbeatTimeout, Election: s.cfg.ElectionTimeout},
 	}, s.store)
-	switch {
-	case errors.Is(err, consensus.ErrForeign):
-		err = fmt.Errorf("%w: choose another folder with --data-dir, or empty this one to join with a token", err)
-	case errors.Is(err, consensus.ErrMissingKey):
-		err = fmt.Errorf("%w. The key ring is %s. %s", err, s.cfg.Keyring, keyring.Advice(s.cfg.Keyring))
+	if errors.Is(err, consensus.ErrForeign) {
+		err = fmt.Errorf("%w: choose another folder with --data-dir; keep this one, which may have the only copy of that state", err)
 	}
 	if err != nil {
-		return errors.Join(err, s.listener.Close())
+		return errors.Join(withKeyAdvice(err, s.cfg.Keyring), s.listener.Close())
 	}
 	s.keyring = keyring.New(keyring.Config{Name: s.cfg.Name, Path: s.cfg.Keyring, Keys: s.keys, Store: s.store, Cluster: s.raft,
 		Disk: s.raft, Encode: s.kinds.ByStore("secrets").Encode, Transport: transport(s.client), Log: s.cfg.Log})

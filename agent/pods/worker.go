@@ -202,6 +202,7 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	if rec == nil {
 		return w.begin(ctx, pod, gone)
 	}
+	rec.Facts.SetHostIPs(w.m.cfg.NodeIPs.Strings()) // the machine may have another address now
 	w.state.rec = rec
 	w.state.logs.show(rec.Facts.Containers)
 	if !rec.Sandbox {

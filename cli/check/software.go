@@ -53,7 +53,8 @@ func processes(c *checker) {
 		switch _, cert, err := r.Identity(); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
-			c.add(Failure, "the certificate in "+r.Path("tls")+" cannot be read", "restore the folder, or run holt reset and join again")
+			c.add(Failure, "the certificate in "+r.Path("tls")+" cannot be read",
+				"restore that folder from a copy; or move only it aside and start with --join and a new token, which keeps all data")
 		case time.Now().Before(cert.NotBefore) || time.Now().After(cert.NotAfter):
 			// An install with a new token cures it, so it must not stop the install.
 			c.add(Warning, fmt.Sprintf("the %s's certificate is valid only from %s to %s", r.Name, cert.NotBefore, cert.NotAfter),

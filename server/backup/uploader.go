@@ -85,7 +85,7 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 			if err == nil {
 				err = upload(ctx, u.bucket, u.folder+name, file)
 			} else if !errors.Is(err, os.ErrNotExist) {
-				damaged = fmt.Errorf("%w: remove that file, and check the disk", err)
+				damaged = fmt.Errorf("%w: move that file out of the folder, and check the disk", err)
 				continue
 			}
 			if _, gone := os.Stat(file); err != nil && errors.Is(gone, os.ErrNotExist) {

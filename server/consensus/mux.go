@@ -27,6 +27,7 @@ type mux struct {
 	inner   Transport
 	address addr
 	self    *serverID
+	book    addressBook
 	answer  func(net.Conn) // serves one connection of questions
 	log     *slog.Logger
 	raft    chan net.Conn
@@ -140,6 +141,7 @@ func (m *mux) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn,
 	if err != nil {
 		return nil, err
 	}
+	host = m.book.resolve(id, host)
 	hello, err := greeting{To: id, Lineage: m.self.history()}.encode()
 	if err != nil {
 		return nil, err

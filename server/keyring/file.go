@@ -37,7 +37,7 @@ func Load(path string) (encryption.Ring, error) {
 // Advice is what to do about a key that is missing.
 func Advice(path string) string {
 	return "Put a ring that has the key there: a copy of the file " + path + ", or what `holt keys export` printed when the " +
-		"key was in use; or empty the data folder and join anew, if the other servers are well"
+		"key was in use; or, only if other servers have the state, move the data folder aside and start with --join and a token"
 }
 
 // Found returns the ring of a server that begins or joins a cluster, and keeps it in the file: what is there already, so

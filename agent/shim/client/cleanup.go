@@ -27,7 +27,7 @@ func Cleanup(ctx context.Context, dir string) error {
 		return nil // written before the first process starts, removed after all is gone
 	}
 	if err != nil {
-		return fmt.Errorf("clean up %s: %w; end the pod's processes and remove the folder by hand", dir, err)
+		return fmt.Errorf("clean up %s: %w; end the pod's processes, unmount everything below the folder, and only then remove it", dir, err)
 	}
 	if err := removeGroups(ctx, dir, pod); err != nil {
 		return err
