@@ -54,7 +54,7 @@ func describeServers(ctx context.Context, members []consensus.Observed, peers ht
 		wg.Go(func() {
 			st, ok := fetchStatus(ctx, peers, m.Address)
 			if ok {
-				out.Version, out.BackupSeconds = cmp.Or(st.Version, "older"), st.BackupSeconds
+				out.Version, out.BackupSeconds, out.Problems = cmp.Or(st.Version, "older"), st.BackupSeconds, st.Problems
 			}
 			if ok && st.Backups != nil {
 				out.LastBackup, out.BackupError = st.Backups.Newest, st.Backups.Error

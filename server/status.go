@@ -1,9 +1,12 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/keyring"
+	"github.com/holt-project/holt/server/overview"
 )
 
 // status is the response of /holt/v1/status.
@@ -24,6 +27,8 @@ type status struct {
 	// Release c7fcd8f does not report the interval of its backups, nor its version.
 	BackupSeconds int64  `json:"snapshotIntervalSeconds,omitempty"`
 	Version       string `json:"version,omitempty"`
+	// Problems appear in holt status under this server's name. Release 5369ff2 reports none.
+	Problems []overview.OwnProblem `json:"problems,omitempty"`
 }
 
 func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b backups) status {
@@ -34,5 +39,8 @@ func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b back
 	if use, err := keys.Use(); err == nil {
 		out.Keys = &use
 	}
+	out.Problems = slices.Concat[[]overview.OwnProblem](
+	// Each line is one source of problems. A source must answer at once.
+	)
 	return out
 }

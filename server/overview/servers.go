@@ -30,6 +30,15 @@ type Server struct {
 	S3Folder     string    `json:"s3Folder,omitempty"`
 	LastS3Backup time.Time `json:"lastS3Backup,omitzero"`
 	S3Error      string    `json:"s3Error,omitempty"`
+	// Problems are what the server reports about itself. Build lists them as server/NAME, with all other problems.
+	Problems []OwnProblem `json:"-"`
+}
+
+// OwnProblem is a problem that a server has found on itself. The fields are those of Problem.
+type OwnProblem struct {
+	Severity Severity `json:"severity"`
+	Reason   string   `json:"reason"`
+	Command  string   `json:"command"`
 }
 
 func onMachine(name, unit string) string {
@@ -57,6 +66,12 @@ func checkServers(r *Report, in Input) {
 			r.add(Warning, "", object, fmt.Sprintf("is %d entries behind", s.Lag), onMachine(s.Name, "holt@server"))
 		case !s.Voter:
 			r.add(Warning, "", object, "does not vote yet", "holt member list")
+		}
+		for _, p := range s.Problems {
+			if p.Severity != Error { // a newer server may know more severities
+				p.Severity = Warning
+			}
+			r.add(p.Severity, "", "server/"+s.Name, p.Reason, oneLine(p.Command, maxReason))
 		}
 	}
 	if versions := serverVersions(in.Servers); len(versions) > 1 {
