@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -35,8 +36,11 @@ const (
 	Pause
 )
 
-// pauseMark is in a field that receivers ignore: the target's MAC in ARP, and the reserved bytes of a solicitation.
-const pauseMark = "holt"
+// The marks are in a field that receivers ignore: the target's MAC in ARP, and the reserved bytes in neighbor discovery.
+// framesMark leaves the first byte zero, because an advertisement has its flags there.
+const pauseMark, framesMark = "holt", "\x00hlt"
+
+var broadcast = MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // Message is one packet.
 type Message struct {
@@ -48,11 +52,20 @@ type Message struct {
 	Peer MAC
 	// Multicast says that the message goes to all machines that are interested in the target.
 	Multicast bool
+	// Marked is set in a received request, probe or announcement of ARP or NDP whose sender also speaks frames.
+	Marked bool
+
+	// Frame says that the message is a frame. Only frames have the fields below.
+	Frame bool
+	// Sender is the address under which the cluster knows the sending machine.
+	Sender netip.Addr
+	// Patience is the extra time that the sender waits for a silent holder.
+	Patience time.Duration
 }
 
 // Answer returns the reply to a request or a probe.
 func (m Message) Answer() Message {
-	return Message{Kind: Reply, Target: m.Target, Client: m.Client, Peer: m.Peer}
+	return Message{Kind: Reply, Target: m.Target, Client: m.Client, Peer: m.Peer, Frame: m.Frame}
 }
 
 // arpHeader begins ARP for IPv4 over Ethernet. The low byte of the operation follows.
@@ -62,6 +75,7 @@ const arpRequest, arpReply = 1, 2
 
 func (m Message) encodeARP(self MAC) (packet []byte, group MAC) {
 	operation, from, to, toMAC := byte(arpRequest), cmp.Or(m.Client, netip.IPv4Unspecified()), m.Target, MAC{}
+	copy(toMAC[:], framesMark)
 	switch m.Kind {
 	case Reply:
 		operation, from, to, toMAC = arpReply, to, from, m.Peer
@@ -70,8 +84,7 @@ func (m Message) encodeARP(self MAC) (packet []byte, group MAC) {
 	case Pause:
 		copy(toMAC[:], pauseMark)
 	}
-	return slices.Concat([]byte(arpHeader), []byte{operation}, self[:], from.AsSlice(), toMAC[:], to.AsSlice()),
-		MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+	return slices.Concat([]byte(arpHeader), []byte{operation}, self[:], from.AsSlice(), toMAC[:], to.AsSlice()), broadcast
 }
 
 // decodeARP returns the zero message for any other packet.
@@ -80,17 +93,18 @@ func decodeARP(p []byte) Message {
 		return Message{}
 	}
 	from, to := netip.AddrFrom4([4]byte(p[14:])), netip.AddrFrom4([4]byte(p[24:]))
+	marked := bytes.HasPrefix(p[18:], []byte(framesMark))
 	switch {
 	case from == to:
-		return Message{Kind: Announcement, Target: from}
+		return Message{Kind: Announcement, Target: from, Marked: marked}
 	case p[7] == arpReply:
 		return Message{Kind: Reply, Target: from}
 	case from.IsUnspecified() && bytes.HasPrefix(p[18:], []byte(pauseMark)):
 		return Message{Kind: Pause, Target: to}
 	case from.IsUnspecified():
-		return Message{Kind: Probe, Target: to}
+		return Message{Kind: Probe, Target: to, Marked: marked}
 	}
-	return Message{Kind: Request, Target: to, Client: from}
+	return Message{Kind: Request, Target: to, Client: from, Marked: marked}
 }
 
 // The layout of neighbor discovery.
@@ -112,6 +126,9 @@ func solicitedNode(a netip.Addr) netip.Addr {
 func (m Message) encodeNDP(self MAC) (packet []byte, group MAC) {
 	from, to := cmp.Or(m.Client, netip.IPv6Unspecified()), solicitedNode(m.Target)
 	body := append([]byte{solicitation, 7: 0}, m.Target.AsSlice()...)
+	if m.Kind != Reply {
+		copy(body[4:], framesMark)
+	}
 	switch m.Kind {
 	case Request:
 		body = append(append(body, sourceOption, 1), self[:]...)
@@ -138,9 +155,10 @@ func decodeNDP(p []byte, multicast bool) Message {
 		return Message{}
 	}
 	from, target := netip.AddrFrom16([16]byte(p[8:])), netip.AddrFrom16([16]byte(p[ipv6Header+8:]))
+	marked := bytes.HasPrefix(p[ipv6Header+5:], []byte(framesMark[1:]))
 	switch kind := p[ipv6Header]; {
 	case kind == advertisement && multicast:
-		return Message{Kind: Announcement, Target: target}
+		return Message{Kind: Announcement, Target: target, Marked: marked}
 	case kind == advertisement:
 		return Message{Kind: Reply, Target: target}
 	case kind != solicitation:
@@ -148,7 +166,7 @@ func decodeNDP(p []byte, multicast bool) Message {
 	case from.IsUnspecified() && bytes.HasPrefix(p[ipv6Header+4:], []byte(pauseMark)):
 		return Message{Kind: Pause, Target: target}
 	case from.IsUnspecified():
-		return Message{Kind: Probe, Target: target}
+		return Message{Kind: Probe, Target: target, Marked: marked}
 	}
-	return Message{Kind: Request, Target: target, Client: from}
+	return Message{Kind: Request, Target: target, Client: from, Marked: marked}
 }

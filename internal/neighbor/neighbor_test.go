@@ -56,15 +56,48 @@ func TestPauseDiffersFromAProbe(t *testing.T) {
 	}
 }
 
+func TestOnlyHoltMarksItsPackets(t *testing.T) {
+	for _, kind := range []Kind{Request, Probe, Announcement} {
+		v4, v6 := Message{Kind: kind, Target: netip.MustParseAddr("192.0.2.1")}, Message{Kind: kind, Target: netip.MustParseAddr("2001:db8::1")}
+		if kind == Request {
+			v4.Client, v6.Client = v4.Target.Next(), v6.Target.Next()
+		}
+		arp, _ := v4.encodeARP(MAC{2})
+		ndp, _ := v6.encodeNDP(MAC{2})
+		for _, marked := range []bool{true, false} {
+			if v4.Marked, v6.Marked = marked, marked; decodeARP(arp) != v4 || decodeNDP(ndp, true) != v6 {
+				t.Errorf("%+v arrives as %+v and %+v", v4, decodeARP(arp), decodeNDP(ndp, true))
+			}
+			clear(arp[18:24])
+			clear(ndp[ipv6Header+5:][:3])
+		}
+	}
+}
+
+func TestFrameArrivesWhole(t *testing.T) {
+	m := Message{Kind: Pause, Frame: true, Multicast: true, Target: netip.MustParseAddr("2001:db8::1"),
+		Sender: netip.MustParseAddr("192.0.2.1"), Patience: 1500 * time.Millisecond}
+	packet := m.encodeFrame()
+	if got := decodeFrame(append(packet, 0, 0, 0)); got != m {
+		t.Errorf("a padded frame arrives as %+v", got)
+	}
+	if got := decodeFrame(packet[:len(packet)-1]); got.Kind != 0 {
+		t.Errorf("a short frame arrives as %+v", got)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	for kind := Request; kind <= Pause; kind++ {
 		arp, _ := Message{Kind: kind, Target: netip.MustParseAddr("192.0.2.1")}.encodeARP(MAC{2})
 		ndp, _ := Message{Kind: kind, Target: netip.MustParseAddr("2001:db8::1")}.encodeNDP(MAC{2})
-		for _, seed := range [][]byte{arp, ndp, arp[:27], ndp[:63]} {
+		for _, seed := range [][]byte{arp, ndp, arp[:27], ndp[:63], Message{Kind: kind}.encodeFrame()} {
 			f.Add(seed)
 		}
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
+		if m := decodeFrame(packet); m.Kind != 0 && decodeFrame(m.encodeFrame()) != m {
+			t.Errorf("%+v changes on its way", m)
+		}
 		if m := decodeARP(packet); m.Kind != 0 {
 			if answer, _ := m.Answer().encodeARP(MAC{2}); decodeARP(answer).Target != m.Target {
 				t.Errorf("%+v is answered by %x", m, answer)

@@ -1,0 +1,35 @@
+package neighbor
+
+// conflictAfter is the number of answered requests that prove a lasting conflict. A former holder answers fewer.
+const conflictAfter = 3
+
+// Conflict finds a second machine that keeps answering for an address. The holder asks for its own address now and
+// then by a request, which passes switches that suppress announcements. The zero value knows no conflict.
+type Conflict struct {
+	open  bool // the last request has no answer yet
+	score int
+	rival MAC
+}
+
+// Asked records a request.
+func (c *Conflict) Asked() {
+	if c.open {
+		c.score = max(c.score-1, 0)
+	}
+	if c.open = true; c.score == 0 {
+		c.rival = MAC{}
+	}
+}
+
+// Answered records a reply.
+func (c *Conflict) Answered(by MAC) {
+	if !c.open {
+		return
+	}
+	if c.open, c.score = false, min(c.score+1, conflictAfter); c.score == conflictAfter && c.rival == (MAC{}) {
+		c.rival = by
+	}
+}
+
+// Rival returns the second machine, or the zero MAC.
+func (c *Conflict) Rival() MAC { return c.rival }
