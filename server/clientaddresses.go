@@ -70,7 +70,19 @@ func openVirtualIP(stopping context.Context, c *Config, l *listener.Listener, ra
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(stopping, cancel)()
-		address.Run(ctx, func() bool { name, _, _ := raft.Leader(); return name != "" })
+		address.Run(ctx, virtualip.Cluster{
+			KnowsLeader: func() bool { name, _, _ := raft.Leader(); return name != "" },
+			Members:     func() []netip.AddrPort { return gossipPorts(raft.Members(), c.GossipPort) },
+		})
 	}
 	return service, func() { _ = address.Close() }, nil // an address that cannot be removed expires
+}
+
+func gossipPorts(members []consensus.Member, port uint16) (ports []netip.AddrPort) {
+	for _, m := range members {
+		if address, err := netip.ParseAddrPort(m.Address); err == nil {
+			ports = append(ports, netip.AddrPortFrom(address.Addr(), port))
+		}
+	}
+	return ports
 }

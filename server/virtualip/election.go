@@ -2,48 +2,133 @@ package virtualip
 
 import (
 	"bytes"
-	"net"
+	"net/netip"
 	"time"
+
+	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/patience"
 )
 
 const (
-	announceInterval = 200 * time.Millisecond
-	// silence is the time without an announcement after which the holder counts as lost.
-	silence = 3 * announceInterval
+	heartbeatInterval = 200 * time.Millisecond
+	// silence is the time without a heartbeat after which the holder counts as lost in a calm cluster.
+	silence = 3 * heartbeatInterval
 	// maxDelay bounds the random time that each server waits beyond silence, so that they seldom take over together.
 	maxDelay = 150 * time.Millisecond
 	// leaderless is how long a server may know no leader and still claim the address. An election fits into it.
 	leaderless = 3 * time.Second
+	// doubtFor is the number of ticks in which a holder reads the messages that have arrived during its stall.
+	doubtFor = 3
+)
+
+// The kind of a heartbeat is the sender's state.
+const (
+	claiming     = neighbor.Announcement
+	doubting     = neighbor.Reply
+	withoutClaim = neighbor.Request
+	standingBy   = neighbor.Probe
 )
 
 // election decides whether this server holds the address. It reads no clock and does no I/O.
 type election struct {
-	self  net.HardwareAddr
+	self  neighbor.MAC
 	delay time.Duration
+	// ended reports whether the process of the server at an address is known to have ended.
+	ended func(now time.Time, server netip.Addr) bool
 
 	// holds says that the address is on this server's interface, and claims that the server announces it too. A server
 	// without a leader holds without a claim: it can tell clients what is wrong until a better server takes over.
 	holds, claims bool
+	doubts        int // ticks for which the holder does not announce, and yields to any announcement
 
-	heard, ticked, sawLeader time.Time
+	holder   neighbor.MAC // the other machine that claimed the address last
+	awaited  netip.Addr   // the holder's own address, if it gets the extra time
+	patience patience.Patience
+
+	heard, awake, sawLeader, sawNoLeader, took, claimed time.Time
 }
 
-// step lets time pass. from is the sender of an announcement that has just arrived, or nil. If two servers claim the
-// address, the lower hardware address keeps it.
-func (e *election) step(now time.Time, knowsLeader bool, from net.HardwareAddr) {
-	if now.Sub(e.ticked) > silence { // this process is new or did not run, so it listens first
-		e.claims, e.heard = false, now
+func (e *election) state() neighbor.Kind {
+	switch {
+	case !e.holds:
+		return standingBy
+	case !e.claims:
+		return withoutClaim
+	case e.doubts > 0:
+		return doubting
 	}
-	e.ticked = now
+	return claiming
+}
+
+// noticeStall makes a process that is new, or did not run, listen first.
+func (e *election) noticeStall(now time.Time) {
+	if stall := now.Sub(e.awake); stall > silence-heartbeatInterval {
+		if e.heard, e.doubts = now, doubtFor; e.holds {
+			e.patience.Stalled(now, stall)
+		}
+	}
+	e.awake = now
+}
+
+func (e *election) tick(now time.Time, knowsLeader bool) {
+	e.doubts = max(e.doubts-1, 0)
+	e.noticeStall(now)
 	if knowsLeader {
 		e.sawLeader = now
+	} else {
+		e.sawNoLeader = now
 	}
-	switch order := bytes.Compare(from, e.self); {
-	case from != nil && (order < 0 || order > 0 && !e.claims):
-		e.holds, e.claims, e.heard = false, false, now
-	case now.Sub(e.sawLeader) > leaderless:
+	switch extra, silent := e.patience.Extra(now), now.Sub(e.heard); {
+	case now.Sub(e.sawLeader) > leaderless+extra:
 		e.claims, e.heard = false, now
-	case now.Sub(e.heard) > silence+e.delay:
-		e.holds, e.claims = true, true
+	case silent <= silence/2:
+	case e.holds:
+		e.claims = true
+	default:
+		if !e.awaited.IsValid() || extra > 0 && e.ended(now, e.awaited) {
+			extra = 0
+		}
+		if silent > silence+e.delay+extra {
+			e.holds, e.claims, e.took = true, true, now
+		}
+	}
+	if e.claims {
+		e.claimed = now
 	}
 }
+
+// receive takes a message about the address.
+func (e *election) receive(now time.Time, m neighbor.Message) {
+	e.noticeStall(now)
+	switch {
+	case m.Kind == claiming:
+		e.receiveClaim(now, m)
+	case !m.Frame:
+	case m.Kind == doubting:
+		e.heard = now
+	case m.Kind == standingBy && m.Peer == e.holder:
+		e.awaited = netip.Addr{}
+	case m.Kind == withoutClaim && e.state() == withoutClaim && !e.precedes(m.Peer):
+		e.holds, e.holder, e.awaited, e.heard = false, m.Peer, m.Sender, now
+	case m.Kind == withoutClaim && !e.holds && now.Sub(e.sawNoLeader) < leaderless+e.patience.Extra(now):
+		e.heard = now // the leader is new, so the holder may still learn of it
+	}
+	e.patience.Adopt(now, m.Patience)
+}
+
+// receiveClaim leaves the address with the lower MAC if two servers claim it.
+func (e *election) receiveClaim(now time.Time, m neighbor.Message) {
+	// Two servers that took the address together have not raised a false alarm. Nor has a server after a long cut.
+	if m.Frame && now.Sub(e.claimed) < leaderless && e.claimed.Sub(e.took) > silence {
+		e.patience.Overtaken(now)
+	}
+	if e.state() == claiming && e.precedes(m.Peer) {
+		return
+	}
+	if m.Frame || !m.Marked || m.Peer != e.holder {
+		e.awaited = m.Sender
+	}
+	e.holds, e.claims, e.holder, e.heard = false, false, m.Peer, now
+}
+
+func (e *election) precedes(other neighbor.MAC) bool { return bytes.Compare(e.self[:], other[:]) < 0 }

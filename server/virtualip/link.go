@@ -3,11 +3,8 @@ package virtualip
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
-	"os"
 	"slices"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -20,10 +17,10 @@ const lifetime = 3
 
 // link is the interface that carries the server's own address and the virtual one.
 type link struct {
-	device  netlink.Link
-	address netlink.Addr
-	ip      netip.Addr
-	conn    *neighbor.Conn
+	device   netlink.Link
+	address  netlink.Addr
+	ethernet neighbor.Link
+	conn     *neighbor.Conn
 }
 
 func openLink(ip, own netip.Addr) (*link, error) {
@@ -68,25 +65,7 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	if ip.Is6() {
 		address.PreferedLft, address.Flags = 0, unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE
 	}
-	return &link{device, address, ip, conn}, nil
-}
-
-func (l *link) announce() error {
-	return l.conn.Send(neighbor.Message{Kind: neighbor.Announcement, Target: l.ip, Multicast: true})
-}
-
-// receive returns the sender of the next announcement, or nil if no announcement comes within the time.
-func (l *link) receive(within time.Duration) (net.HardwareAddr, error) {
-	for deadline := time.Now().Add(within); ; {
-		switch m, err := l.conn.Receive(deadline); {
-		case errors.Is(err, os.ErrDeadlineExceeded):
-			return nil, nil
-		case err != nil:
-			return nil, err
-		case m.Kind == neighbor.Announcement && m.Target == l.ip:
-			return m.Peer[:], nil
-		}
-	}
+	return &link{device, address, ethernet, conn}, nil
 }
 
 // renew adds the address, or starts its lifetime again.

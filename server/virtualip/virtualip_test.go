@@ -2,79 +2,15 @@ package virtualip
 
 import (
 	"errors"
-	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/internal/neighbor"
 	"github.com/holt-project/holt/internal/nstest"
 )
-
-// peer is a server in a simulated network.
-type peer struct {
-	election
-	frozen, cut, leaderless bool
-	inbox                   net.HardwareAddr
-}
-
-type network struct {
-	now   time.Time
-	peers [3]peer
-}
-
-// after runs the network for a while and checks which of the running servers hold the address then.
-func (n *network) after(t *testing.T, d time.Duration, why string, want ...int) {
-	t.Helper()
-	for end := n.now.Add(d); n.now.Before(end); n.now = n.now.Add(tickInterval) {
-		for i := range n.peers {
-			if p := &n.peers[i]; !p.frozen {
-				p.step(n.now, !p.cut && !p.leaderless, p.inbox)
-				p.inbox = nil
-			}
-		}
-		for i, from := range slices.Backward(n.peers[:]) {
-			for j := range n.peers {
-				if from.claims && !from.frozen && !from.cut && !n.peers[j].cut && i != j && n.now.Truncate(announceInterval).Equal(n.now) {
-					n.peers[j].inbox = from.self
-				}
-			}
-		}
-	}
-	var got []int
-	for i, p := range n.peers {
-		if p.holds && !p.frozen {
-			got = append(got, i)
-		}
-	}
-	if !slices.Equal(got, want) {
-		t.Fatalf("%s: servers %v hold the address, want %v", why, got, want)
-	}
-}
-
-func TestElection(t *testing.T) {
-	n := &network{now: time.Unix(1000, 0)}
-	for i := range n.peers {
-		n.peers[i].election = election{self: net.HardwareAddr{byte(i)}, delay: maxDelay}
-	}
-	n.after(t, 2*time.Second, "all start together", 0)
-	n.peers[0].frozen = true
-	n.after(t, time.Second, "the holder freezes", 1)
-	n.peers[0].frozen = false
-	n.after(t, time.Minute, "it wakes up", 1)
-	n.peers[0].frozen, n.peers[1].cut = true, true
-	n.after(t, time.Minute, "the holder is cut off", 1, 2)
-	n.peers[0].frozen, n.peers[1].cut = false, false
-	n.after(t, time.Second, "it is back", 2)
-	for i := range n.peers {
-		n.peers[i].leaderless = true
-	}
-	n.after(t, time.Minute, "there is no leader", 2)
-	n.peers[1].leaderless = false
-	n.after(t, 2*time.Second, "only another server knows a leader", 1)
-}
 
 func TestAddressesThatCannotWork(t *testing.T) {
 	ns := nstest.New(t)
@@ -116,10 +52,10 @@ func TestHolderIsHeardAndReached(t *testing.T) {
 		holder.address.ValidLft = 600 // outlasts a slow test
 		must(here.Do(holder.renew))
 		for try := 0; ; try++ {
-			_ = holder.announce() // a new link drops packets for a moment
-			if from, err := standby.receive(tickInterval); from != nil {
+			_ = holder.conn.Send(neighbor.Message{Kind: neighbor.Announcement, Target: ip, Multicast: true}) // a new link drops packets for a moment
+			if m, err := standby.conn.Receive(time.Now().Add(tickInterval)); m.Kind == neighbor.Announcement && m.Target == ip {
 				break
-			} else if err != nil || try == 600 {
+			} else if try == 600 {
 				t.Fatalf("%s is not announced: %v", ip, err)
 			}
 		}

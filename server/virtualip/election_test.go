@@ -1,0 +1,220 @@
+package virtualip
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/neighbor/neighbortest"
+)
+
+// peer is a server in a simulated network.
+type peer struct {
+	contender
+	*neighbortest.Port
+	frozen, killed, leaderless bool
+}
+
+// network needs synctest's clock.
+type network struct {
+	neighbortest.Switch
+	peers     [3]peer
+	takeovers int
+}
+
+// inNetwork runs a test after server 0 has taken the address.
+func inNetwork(t *testing.T, faults neighbortest.Faults, test func(*testing.T, *network)) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{Switch: neighbortest.Switch{Faults: faults}}
+		var all []neighbor.MAC
+		for i := range n.peers {
+			p := &n.peers[i]
+			p.Port, p.ip, p.own = n.Plug(), netip.MustParseAddr("192.0.2.10"), netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
+			p.self, p.delay, all = p.MAC, maxDelay, append(all, p.MAC)
+			p.ended = func(_ time.Time, server netip.Addr) bool { return n.peers[server.As4()[3]].killed }
+			p.send = func(m neighbor.Message) error { n.Send(p.Port, m, all...); return nil }
+		}
+		n.expect(t, 2*time.Second, "all start together", 0)
+		n.takeovers = 0
+		test(t, n)
+	})
+}
+
+// run lets time pass, and returns the running servers that hold the address then. All servers decide before any hears.
+func (n *network) run(d time.Duration) (holders []int) {
+	for range d / tickInterval {
+		<-time.After(tickInterval)
+		holders = nil
+		for _, p := range n.running() {
+			for ; len(p.Inbox) > 0; p.Inbox = p.Inbox[1:] {
+				if m := p.Inbox[0]; m.Kind == neighbor.Request && !m.Frame && p.holds {
+					n.Send(p.Port, m.Answer()) // as the kernel does
+				}
+				p.hear(time.Now(), p.Inbox[0])
+			}
+			held := p.holds
+			if p.tick(time.Now(), !p.Cut && !p.leaderless); p.holds && !held {
+				n.takeovers++
+			}
+		}
+		for _, p := range n.running() {
+			if _ = p.speak(time.Now()); p.holds {
+				holders = append(holders, int(p.MAC[1]))
+			}
+		}
+	}
+	return holders
+}
+
+func (n *network) running() (peers []*peer) {
+	for i := range n.peers {
+		if p := &n.peers[i]; !p.frozen && !p.killed {
+			peers = append(peers, p)
+		}
+	}
+	return peers
+}
+
+func (n *network) expect(t *testing.T, after time.Duration, why string, want ...int) {
+	t.Helper()
+	if got := n.run(after); !slices.Equal(got, want) {
+		t.Fatalf("%s: servers %v hold the address, want %v", why, got, want)
+	}
+}
+
+func (n *network) holder(t *testing.T, after time.Duration) *peer {
+	t.Helper()
+	got := n.run(after)
+	if len(got) != 1 {
+		t.Fatalf("servers %v hold the address", got)
+	}
+	return &n.peers[got[0]]
+}
+
+func (n *network) loseLeader(lost bool) {
+	for i := range n.peers {
+		n.peers[i].leaderless = lost
+	}
+}
+
+func TestElection(t *testing.T) {
+	for name, faults := range neighbortest.Networks {
+		t.Run(name, func(t *testing.T) { inNetwork(t, faults, testElection) })
+	}
+	for _, released := range [][3]bool{{true, false, false}, {false, true, false}, {false, true, true}} {
+		t.Run("upgrade", func(t *testing.T) {
+			inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+				for i := range n.peers {
+					n.peers[i].Released = released[i]
+				}
+				testElection(t, n)
+			})
+		})
+	}
+}
+
+func testElection(t *testing.T, n *network) {
+	if n.expect(t, 10*time.Minute, "nothing happens", 0); n.takeovers > 0 {
+		t.Errorf("%d takeovers without a fault", n.takeovers)
+	}
+	n.peers[0].frozen = true
+	n.expect(t, time.Second, "the holder freezes", 1)
+	n.peers[0].frozen = false
+	n.expect(t, 5*time.Minute, "it wakes up", 1)
+	n.peers[0].frozen, n.peers[1].Cut = true, true
+	n.expect(t, time.Minute, "the holder is cut off", 1, 2)
+	n.peers[0].frozen, n.peers[1].Cut = false, false
+	n.expect(t, time.Second, "it is back", 2)
+	n.loseLeader(true)
+	n.expect(t, time.Minute, "there is no leader", 2)
+	n.peers[1].leaderless = false
+	n.expect(t, 4*time.Second, "only another server knows a leader", 1)
+	for i, p := range n.peers {
+		if p.Peak > neighbor.VirtualIPShare || p.conflict.Rival() != (neighbor.MAC{}) {
+			t.Errorf("server %d has sent %d packets of ARP in a second, and has the rival %s", i, p.Peak, p.conflict.Rival())
+		}
+	}
+}
+
+func TestHoldersWithoutALeaderFindEachOther(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{Suppresses: true}, func(t *testing.T, n *network) {
+		n.peers[0].Cut = true
+		n.expect(t, 10*time.Second, "the holder is cut off", 0, 1)
+		n.loseLeader(true)
+		n.run(10 * time.Second)
+		n.peers[0].Cut = false
+		n.expect(t, time.Second, "the cut heals after the leader is lost", 0)
+	})
+}
+
+func TestHolderMayLearnOfTheLeaderLast(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+		n.loseLeader(true)
+		n.run(10 * time.Second)
+		n.peers[1].leaderless = false
+		n.run(2 * time.Second)
+		n.loseLeader(false)
+		n.expect(t, time.Minute, "all know the leader", 0)
+	})
+}
+
+func TestTimersAfterStalls(t *testing.T) {
+	for name, fault := range map[string]func(*network, *peer){
+		"the holder is killed at once":       func(_ *network, holder *peer) { holder.killed = true },
+		"its power is cut after a calm time": func(n *network, holder *peer) { n.run(3 * time.Minute); holder.frozen = true },
+		"it stops at once": func(_ *network, holder *peer) {
+			_, holder.frozen = holder.heartbeat(time.Now(), standingBy), true
+		},
+	} {
+		inNetwork(t, neighbortest.Faults{Suppresses: true}, func(t *testing.T, n *network) {
+			n.peers[2].delay += tickInterval
+			holder := &n.peers[0]
+			for range 12 {
+				holder.frozen = true
+				n.run(time.Second)
+				holder.frozen = false
+				holder = n.holder(t, 3*time.Second)
+			}
+			if n.takeovers != 1 {
+				t.Fatalf("twelve stalls have moved the address %d times", n.takeovers)
+			}
+			fault(n, holder)
+			n.expect(t, 900*time.Millisecond, name, 0)
+		})
+	}
+}
+
+func TestStarvedServersDoNotPassTheAddressAround(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+		random := rand.New(rand.NewPCG(1, 2))
+		for i := range 400 { // ten minutes
+			for j := range n.peers {
+				p := &n.peers[j]
+				p.frozen, p.leaderless = !p.frozen && random.IntN(2) == 0, i%10 < 5 || random.IntN(4) == 0
+			}
+			n.run(500*time.Millisecond + time.Duration(random.IntN(2000))*time.Millisecond)
+		}
+		if n.takeovers > 3 {
+			t.Errorf("the address has moved %d times", n.takeovers)
+		}
+	})
+}
+
+func TestLastingConflictIsFound(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+		n.peers[2].killed, n.Faults = true, neighbortest.Faults{Suppresses: true, DropsFrames: true}
+		n.expect(t, 20*time.Second, "the servers cannot hear each other", 0, 1)
+		if rival := n.peers[0].conflict.Rival(); rival != n.peers[1].MAC {
+			t.Errorf("the rival is %s", rival)
+		}
+		n.DropsFrames = false
+		n.expect(t, 25*time.Second, "the switch passes frames", 0)
+		if rival := n.peers[0].conflict.Rival(); rival != (neighbor.MAC{}) {
+			t.Errorf("%s is still a rival", rival)
+		}
+	})
+}
