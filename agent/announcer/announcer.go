@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/patience"
 	"github.com/holt-project/holt/internal/servicefeed"
 )
 
@@ -49,8 +50,14 @@ type Announcer struct {
 	addresses map[netip.Addr]*address
 	sockets   sockets
 	contact   contact
-	awake     time.Time
-	placed    chan []placement // nil unless place is running
+	speakers  speakers
+	pacers    map[bool]*pacer // by Link.IPv6; links may be VLANs on one port of a switch
+	patience  patience.Patience
+	// ended reports whether the agent of the node at an address is known to have ended.
+	ended  func(now time.Time, node netip.Addr) bool
+	own    netip.Addr // of the node
+	awake  time.Time
+	placed chan []placement // nil unless place is running
 }
 
 // address is one address of a Service.
@@ -58,18 +65,22 @@ type address struct {
 	service    corev1.ObjectReference
 	candidates candidates
 	refresh    time.Time
-	failure    string // the last that was reported
-	held       bool   // at the last tick
+	failure    string       // the last that was reported
+	held       bool         // at the last tick
+	rival      neighbor.MAC // at the last tick
 
 	election *election // nil while the node cannot announce the address
 	link     neighbor.Link
 	group    io.Closer // nil for IPv4
+	front    []neighbor.MAC
 }
 
 // New returns an Announcer without addresses.
 func New(cfg Config, log *slog.Logger) *Announcer {
+	agents := &patience.Processes{Ports: func() []netip.AddrPort { return gossipPorts(cfg.Nodes()) }}
 	return &Announcer{cfg: cfg, log: log, updates: make(chan []servicefeed.Entry), contact: contact{check: cfg.Check},
 		byService: map[types.NamespacedName][]netip.Addr{}, addresses: map[netip.Addr]*address{},
+		speakers: speakers{}, pacers: map[bool]*pacer{false: {}, true: {}}, ended: agents.Ended,
 		sockets: sockets{open: map[neighbor.Link]*socket{}, inbox: make(chan received, 64)}}
 }
 
@@ -149,11 +160,15 @@ func (a *Announcer) update(entry servicefeed.Entry) {
 
 // noticeStall must precede each message and tick, because another node may have taken over during a stall.
 func (a *Announcer) noticeStall(now time.Time) {
-	if now.Sub(a.awake) > (takeAfter-1)*tickInterval {
+	if stall := now.Sub(a.awake); stall > (takeAfter-1)*tickInterval {
 		for _, ad := range a.addresses {
-			if ad.election != nil {
-				ad.election.doubts = doubtFor
-				a.contact.failed = now // the holder may share this machine's stall
+			if ad.election == nil {
+				continue
+			}
+			ad.election.doubts = doubtFor
+			a.contact.failed = now // the holder may share this machine's stall
+			if ad.election.holds {
+				a.patience.Stalled(now, stall)
 			}
 		}
 	}
@@ -162,8 +177,19 @@ func (a *Announcer) noticeStall(now time.Time) {
 
 func (a *Announcer) receive(r received, now time.Time) {
 	a.noticeStall(now)
-	if ad := a.addresses[r.message.Target]; ad != nil && ad.election != nil && ad.link == r.link {
-		ad.election.receive(r.message)
+	m, ad := r.message, a.addresses[r.message.Target]
+	if ad == nil || ad.election == nil || ad.link != r.link {
+		return
+	}
+	switch {
+	case m.Kind == neighbor.Reply && !m.Frame:
+		ad.election.conflict.Answered(m.Peer)
+	case m.Kind == neighbor.Announcement && m.Frame && ad.election.settled > 0:
+		a.patience.Overtaken(now)
+	}
+	a.patience.Adopt(now, m.Patience)
+	if a.speakers.admit(now, m) {
+		ad.election.receive(m)
 	}
 }
 
@@ -171,24 +197,46 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 	a.placeDue(now)
 	own := a.cfg.Own()
 	a.noticeStall(now)
-	var elections []*election
-	inFront := false
+	a.speakers.expire(now)
+	a.own = nodeAddress(own)
+	families, extra, inFront := map[bool][]*election{}, a.patience.Extra(now), false
 	for ip, ad := range a.addresses {
 		e := ad.election
 		if e == nil {
 			continue
 		}
-		if e.holds && !ad.held {
-			a.log.Info("this node announces the address of a load balancer", "address", ip)
-			a.cfg.Record(ad.service, corev1.EventTypeNormal, "Announced", fmt.Sprintf("Node %s announces %s", a.cfg.Node, ip))
-		} else if ad.held && !e.holds {
-			a.log.Info("another machine announces the address of a load balancer", "address", ip, "mac", e.holder.String())
+		a.report(ip, ad, extra)
+		holder, speaks := a.speakers[e.holder]
+		e.eligible, e.speaks, e.extra = ad.candidates.include(own), speaks && !e.holds, 0
+		if extra > 0 && e.speaks && !e.resigned && e.unanswered >= takeAfter/2 && !a.ended(now, holder.node) {
+			e.extra = int(extra / tickInterval)
 		}
-		ad.held, e.eligible = e.holds, ad.candidates.include(own)
 		inFront = inFront || e.holds || e.eligible && e.rank < frontRanks
-		elections = append(elections, e)
+		families[ad.link.IPv6] = append(families[ad.link.IPv6], e)
 	}
-	tickAll(elections, a.contact.poll(ctx, now, inFront))
+	c := a.contact.poll(ctx, now, inFront, extra)
+	for ipv6, elections := range families {
+		tickAll(elections, c)
+		a.pacers[ipv6].flush(now, elections)
+	}
+}
+
+// report logs and records the changes of an address since the last tick.
+func (a *Announcer) report(ip netip.Addr, ad *address, extra time.Duration) {
+	e := ad.election
+	if e.holds && !ad.held {
+		a.log.Info("this node announces the address of a load balancer", "address", ip)
+		a.cfg.Record(ad.service, corev1.EventTypeNormal, "Announced", fmt.Sprintf("Node %s announces %s", a.cfg.Node, ip))
+	} else if ad.held && !e.holds {
+		a.log.Info("another machine announces the address of a load balancer", "address", ip, "mac", e.holder.String(), "extraTime", extra)
+	}
+	rival := e.conflict.Rival()
+	if rival != ad.rival && rival != (neighbor.MAC{}) {
+		a.log.Warn("another machine also answers for the address of a load balancer", "address", ip, "mac", rival.String())
+		a.cfg.Record(ad.service, corev1.EventTypeWarning, "AddressConflict", fmt.Sprintf("Node %s announces %s, but %s answers for it too. "+
+			"Remove the address from that machine or from the range. If the machine is a node, let the switches pass EtherType 0x88b5.", a.cfg.Node, ip, rival))
+	}
+	ad.held, ad.rival = e.holds, rival
 }
 
 // placeDue starts to follow changes of the node's interfaces and of the other nodes.
@@ -217,7 +265,7 @@ func (a *Announcer) refresh(p placement) {
 	}
 	switch {
 	case err == nil:
-		ad.election.source, ad.election.rank, ad.failure = p.source, p.rank, ""
+		ad.election.source, ad.election.rank, ad.front, ad.failure = p.source, p.rank, p.front, ""
 	case err.Error() != ad.failure && p.rank < frontRanks:
 		ad.failure = err.Error()
 		a.log.Warn("this node cannot announce the address of a load balancer", "address", ip, "error", err)
@@ -238,10 +286,17 @@ func (a *Announcer) enter(ip netip.Addr, ad *address, link neighbor.Link) error 
 			return err
 		}
 	}
-	ad.link, ad.election = link, &election{address: ip, self: link.MAC, send: func(m neighbor.Message) {
-		_ = conn.Send(m) // the election tolerates lost packets
-	}}
+	ad.link, ad.election = link, &election{address: ip, self: link.MAC, send: func(m neighbor.Message) { a.send(conn.Send, ad, m) }}
 	return nil
+}
+
+// send completes a message. A frame for all nodes also goes by unicast to the candidates in the front ranks.
+func (a *Announcer) send(conn func(neighbor.Message, ...neighbor.MAC) error, ad *address, m neighbor.Message) {
+	var also []neighbor.MAC
+	if m.Sender, m.Patience = a.own, a.patience.Extra(time.Now()); m.Multicast {
+		also = ad.front
+	}
+	_ = conn(m, also...) // the election tolerates lost packets
 }
 
 func (a *Announcer) leave(ad *address) {
@@ -251,6 +306,7 @@ func (a *Announcer) leave(ad *address) {
 	if ad.election.holds {
 		ad.election.resign()
 	}
+	a.pacers[ad.link.IPv6].flush(time.Now(), []*election{ad.election})
 	if ad.group != nil {
 		_ = ad.group.Close() // nothing was written
 	}

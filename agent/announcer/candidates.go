@@ -1,9 +1,12 @@
 package announcer
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
 	"net/netip"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -61,6 +64,18 @@ func (c candidates) rank(name string, nodes []*corev1.Node) (rank int) {
 		return max(rank, maxDelay)
 	}
 	return rank
+}
+
+// front returns the candidates in the front ranks.
+func (c candidates) front(nodes []*corev1.Node) []*corev1.Node {
+	order := map[*corev1.Node]uint64{}
+	for _, node := range nodes {
+		if c.include(node) {
+			order[node] = c.order(node.Name)
+		}
+	}
+	ranked := slices.SortedFunc(maps.Keys(order), func(a, b *corev1.Node) int { return cmp.Compare(order[a], order[b]) })
+	return ranked[:min(len(ranked), frontRanks)]
 }
 
 func (c candidates) order(node string) uint64 {

@@ -29,8 +29,8 @@ type contact struct {
 	checked, reached, failed time.Time
 }
 
-// poll collects the last check's result, and starts the next check if it is needed and due.
-func (c *contact) poll(ctx context.Context, now time.Time, needed bool) connectivity {
+// poll collects the last check's result, and starts the next check if it is needed and due. extra lengthens cutOffAfter.
+func (c *contact) poll(ctx context.Context, now time.Time, needed bool, extra time.Duration) connectivity {
 	select {
 	case err := <-c.result:
 		if c.result = nil; err == nil {
@@ -50,9 +50,9 @@ func (c *contact) poll(ctx context.Context, now time.Time, needed bool) connecti
 		}()
 	}
 	switch {
-	case now.Sub(c.reached) >= cutOffAfter:
+	case now.Sub(c.reached) >= cutOffAfter+extra:
 		return cutOff
-	case now.Sub(c.failed) < cutOffAfter:
+	case now.Sub(c.failed) < cutOffAfter+extra:
 		return unsteady
 	}
 	return steady

@@ -13,6 +13,7 @@ const (
 	// up to maxDelay.
 	takeAfter, maxDelay = 6, 5
 	// confirmAfter is the same number for a holder that regains its claim, and for the first standby after a resignation.
+	// So many of the questions must go by ARP, unless the holder speaks frames.
 	confirmAfter = 2
 	// A holder with a claim announces every announceEvery. A holder without a claim looks for another every checkEvery.
 	announceEvery, checkEvery = 32, 6
@@ -24,32 +25,42 @@ const (
 	doubtFor = 3
 	// pauseFor is how long the standbys wait for a holder's next agent.
 	pauseFor = 64
+	// overtakenWithin is the time after a holder's last claim in which another node's claim is a false alarm.
+	overtakenWithin = 20
 )
 
 // election is this node's part in holding one address. It reads no clock and does no I/O.
 type election struct {
 	address, source netip.Addr // source is the node's own address on the link
 	self            neighbor.MAC
-	send            func(neighbor.Message)
+	// send sends frames and answers at once. Other ARP waits in the outbox.
+	send     func(neighbor.Message)
+	outbox   outbox
+	conflict neighbor.Conflict
 
 	eligible bool
 	rank     int
+	speaks   bool // the holder speaks frames
+	extra    int  // ticks by which a takeover waits longer
 
 	holds, claims bool
 	holder        neighbor.MAC // the other machine that answered last
 	unanswered    int
+	asked         int // the unanswered questions that went by ARP
 	idle          int // ticks since the last question or announcement
 	unannounced   int
 	resigned      bool // the holder wants a successor
 	doubts        int  // ticks for which this node does not announce, and yields to any announcement
 	paused        int  // ticks for which this node waits for the holder's next agent
+	tenure        int  // ticks for which this node has claimed the address since it took it
+	settled       int  // ticks for which another node's claim is a false alarm
 }
 
 // tickAll lets one tick pass.
 func tickAll(elections []*election, c connectivity) {
 	next, silent := map[neighbor.MAC]*election{}, map[neighbor.MAC]bool{{}: true}
 	for _, e := range elections {
-		e.idle, e.doubts, e.paused = e.idle+1, max(e.doubts-1, 0), max(e.paused-1, 0)
+		e.idle, e.doubts, e.paused, e.settled = e.idle+1, max(e.doubts-1, 0), max(e.paused-1, 0), max(e.settled-1, 0)
 		if e.holds || !e.eligible || e.paused > 0 {
 			continue
 		}
@@ -65,24 +76,31 @@ func tickAll(elections []*election, c connectivity) {
 		case e.holds:
 			e.hold(c != cutOff)
 		case !e.eligible || e.paused > 0:
-			e.unanswered, e.idle = 0, 0
-		case e.unanswered >= takeAfter+min(e.rank, maxDelay):
+			e.unanswered, e.asked, e.idle = 0, 0, 0
+		case e.unanswered >= takeAfter+e.delay()+e.extra && (e.speaks || e.asked >= confirmAfter):
 			e.take(c != cutOff)
 		case e.unanswered > 0 || next[e.holder] == e || silent[e.holder] && e.due():
 			e.ask(c == steady || c == unsteady && e.resigned)
 		}
 		if e.unannounced > 0 && e.doubts == 0 {
 			e.unannounced, e.idle = e.unannounced-1, 0
-			e.send(neighbor.Message{Kind: neighbor.Announcement, Target: e.address, Multicast: true})
+			e.tell(neighbor.Announcement)
 		}
 	}
 }
 
 func (e *election) due() bool { return e.idle > min(e.rank/frontRanks, slowest) }
 
+func (e *election) delay() int { return min(e.rank, maxDelay) }
+
+// tell sends a frame to all nodes.
+func (e *election) tell(kind neighbor.Kind) {
+	e.send(neighbor.Message{Kind: kind, Target: e.address, Frame: true, Multicast: true, Peer: e.holder})
+}
+
 func (e *election) take(claims bool) {
-	e.holds, e.claims, e.holder, e.unanswered, e.unannounced = true, claims, neighbor.MAC{}, 0, announcements
-	e.doubts = 0
+	e.holds, e.claims, e.holder, e.unanswered, e.asked, e.unannounced = true, claims, neighbor.MAC{}, 0, 0, announcements
+	e.doubts, e.tenure, e.outbox.urgent, e.outbox.repeats = 0, 0, true, announcements-1
 }
 
 func (e *election) hold(connected bool) {
@@ -96,8 +114,12 @@ func (e *election) hold(connected bool) {
 		}
 		e.claims, e.unanswered = false, 0
 	case e.claims:
-		if e.idle >= announceEvery {
-			e.unannounced = 1
+		if e.tenure++; e.tenure > takeAfter { // two nodes that take the address together raise no false alarm
+			e.settled = overtakenWithin
+		}
+		if e.tenure%announceEvery == 0 {
+			e.unannounced = max(e.unannounced, 1)
+			e.outbox.refresh()
 		}
 	case e.unanswered >= confirmAfter:
 		e.take(true)
@@ -108,25 +130,35 @@ func (e *election) hold(connected bool) {
 
 // ask sends a probe, which only a holder with a claim answers, or else a request, which any holder answers.
 func (e *election) ask(probe bool) {
-	m := neighbor.Message{Kind: neighbor.Probe, Target: e.address, Peer: e.holder, Multicast: e.unanswered > 1 || e.holder == neighbor.MAC{}}
+	unknown := e.holds || e.holder == neighbor.MAC{}
+	m := neighbor.Message{Kind: neighbor.Probe, Target: e.address, Peer: e.holder, Multicast: e.unanswered > 1 || unknown, Frame: true}
 	if !probe {
 		m.Kind, m.Client = neighbor.Request, e.source
 	}
-	e.unanswered, e.idle = e.unanswered+1, 0
 	e.send(m)
+	// An unknown holder gets the time to answer a frame first, so that it does not answer many nodes by ARP.
+	if !e.speaks && (e.holds || !unknown || e.unanswered > 1) {
+		m.Frame, m.Multicast = false, unknown || e.asked > 0 && m.Multicast
+		e.outbox.question = m
+	}
+	if e.idle = 0; e.speaks || unknown || e.unanswered > 0 { // else the question counts once it has left the outbox
+		e.unanswered++
+	}
 }
 
 // resign makes the standbys hurry, and makes another holder correct the clients' caches.
 func (e *election) resign() {
-	e.claims, e.unannounced = false, 0
-	e.send(neighbor.Message{Kind: neighbor.Probe, Target: e.address, Multicast: true})
+	e.claims, e.unannounced, e.settled, e.conflict = false, 0, 0, neighbor.Conflict{}
+	e.outbox = outbox{notice: neighbor.Probe}
+	e.tell(neighbor.Probe)
 }
 
 // pause makes the standbys wait for this node's next agent.
 func (e *election) pause() {
 	e.holds, e.claims, e.unannounced = false, false, 0
+	e.outbox = outbox{notice: neighbor.Pause}
 	for range announcements {
-		e.send(neighbor.Message{Kind: neighbor.Pause, Target: e.address, Multicast: true})
+		e.tell(neighbor.Pause)
 	}
 }
 
@@ -137,22 +169,25 @@ func (e *election) receivePause(m neighbor.Message) {
 	case m.Multicast:
 		e.holder, e.paused = m.Peer, pauseFor
 	default:
-		e.unanswered = takeAfter + maxDelay
+		e.unanswered, e.asked = takeAfter+maxDelay, confirmAfter
 	}
 }
 
 // prevails reports whether this node keeps the address against another machine's reply or announcement. A holder with a
-// claim asks nothing, so a reply to it is outdated.
+// claim has no question open, so a reply to it is outdated or belongs to a survey.
 func (e *election) prevails(m neighbor.Message) bool {
 	return e.claims && (m.Kind == neighbor.Reply || e.doubts == 0 && bytes.Compare(e.self[:], m.Peer[:]) < 0)
 }
+
+// insist announces the address again, because clients may have learned another machine.
+func (e *election) insist() { e.unannounced, e.outbox.urgent = max(e.unannounced, 1), true }
 
 func (e *election) receive(m neighbor.Message) {
 	switch {
 	case m.Kind == neighbor.Pause:
 		e.receivePause(m)
 	case e.paused > 0 && m.Peer == e.holder && (m.Kind == neighbor.Request || m.Kind == neighbor.Probe):
-		e.send(neighbor.Message{Kind: neighbor.Pause, Target: e.address, Peer: m.Peer})
+		e.send(neighbor.Message{Kind: neighbor.Pause, Target: e.address, Peer: m.Peer, Frame: m.Frame})
 	case m.Kind == neighbor.Request:
 		if e.holds {
 			e.send(m.Answer())
@@ -160,18 +195,20 @@ func (e *election) receive(m neighbor.Message) {
 	case m.Kind == neighbor.Probe && e.claims:
 		e.send(m.Answer())
 		if m.Multicast {
-			e.unannounced = max(e.unannounced, 1)
+			e.insist()
 		}
 	case m.Kind == neighbor.Probe:
-		if m.Peer == e.holder {
+		if m.Peer == e.holder && !e.holds {
 			e.unanswered, e.resigned = max(e.unanswered, takeAfter-confirmAfter), true
 		}
 	case e.prevails(m):
-		e.unannounced = max(e.unannounced, 1)
+		e.holder = m.Peer // so that it gets the announcement by unicast too
+		e.insist()
 	default:
+		e.holder = m.Peer
 		if e.holds {
 			e.resign()
 		}
-		e.holds, e.holder, e.unanswered, e.paused, e.resigned = false, m.Peer, 0, 0, false
+		e.holds, e.unanswered, e.asked, e.paused, e.resigned = false, 0, 0, 0, false
 	}
 }

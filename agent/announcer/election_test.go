@@ -1,123 +1,198 @@
 package announcer
 
 import (
-	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/neighbor/neighbortest"
 )
 
-// peer is a node in a simulated network. Its number is its rank.
-type peer struct {
-	elections                   []*election
-	cut, leaderless, ineligible bool
-}
-
-type network struct {
-	peers [8]peer
-	queue []func()
-	sent  int
-}
-
-func newNetwork(addresses int) *network {
-	n := &network{}
-	for i := range n.peers {
-		for a := range addresses {
-			n.peers[i].elections = append(n.peers[i].elections, &election{address: netip.AddrFrom4([4]byte{192, 0, 2, byte(a)}),
-				self: neighbor.MAC{2, byte(i)}, rank: i, send: func(m neighbor.Message) { n.send(i, a, m) }})
-		}
-	}
-	return n
-}
-
-func (n *network) send(from, address int, m neighbor.Message) {
-	n.sent++
-	to := m.Peer
-	m.Peer = n.peers[from].elections[address].self
-	for i, p := range n.peers {
-		if e := p.elections[address]; i != from && !p.cut && !n.peers[from].cut && (m.Multicast || e.self == to) {
-			n.queue = append(n.queue, func() { e.receive(m) })
-		}
-	}
-}
-
-// run lets time pass with the slowest ticks, and returns the reachable nodes that hold an address.
-func (n *network) run(d time.Duration) (holders []int, held int) {
-	for range d / (tickInterval + tickJitter) {
-		for _, p := range slices.Backward(n.peers[:]) {
-			for _, e := range p.elections {
-				e.eligible = !p.ineligible
-			}
-			for tickAll(p.elections, map[bool]connectivity{false: steady, true: cutOff}[p.leaderless]); len(n.queue) > 0; n.queue = n.queue[1:] {
-				n.queue[0]()
-			}
-		}
-	}
-	for i, p := range n.peers {
-		for _, e := range p.elections {
-			if e.holds && !p.cut {
-				holders, held = append(holders, i), held+1
-			}
-		}
-	}
-	return slices.Compact(holders), held
-}
-
 func TestElection(t *testing.T) {
-	const addresses = 50
-	n := newNetwork(addresses)
-	after := func(d time.Duration, why string, want int) {
-		t.Helper()
-		if got, held := n.run(d); !slices.Equal(got, []int{want}) || held != addresses {
-			t.Fatalf("%s: nodes %v hold %d addresses, want node %d", why, got, held, want)
+	inEachNetwork(t, 8, func(t *testing.T, n *network) {
+		n.machines[0].Cut = true
+		n.machines[0].serverDown.Store(true)
+		n.expect(t, 2*time.Second, "the holder is cut off", 1)
+		n.expect(t, 10*time.Second, "the cut lasts", 1)
+		n.machines[0].Cut = false
+		n.machines[0].serverDown.Store(false)
+		n.expect(t, time.Second, "it is back", 1)
+		n.expect(t, 6*time.Second, "it reaches the servers", 1)
+		n.machines[1].exclude(true)
+		n.expect(t, time.Second, "the holder is excluded", 0)
+		n.machines[0].serverDown.Store(true)
+		n.expect(t, 7*time.Second, "only the holder reaches no server", 2)
+		n.serversDown(true)
+		n.expect(t, time.Minute, "no node reaches a server", 2)
+		n.serversDown(false)
+		n.expect(t, time.Minute, "the servers are back", 2)
+		n.serversDown(true)
+		for _, m := range n.machines[:7] {
+			m.Cut = true
 		}
-	}
-	leaderless := func(all bool) {
-		for i := range n.peers {
-			n.peers[i].leaderless = all
+		n.expect(t, 2500*time.Millisecond, "the holder dies with the servers and all other standbys", 7)
+		if n.events("AddressConflict") > 0 {
+			t.Error("a conflict is reported")
 		}
-	}
-	after(2*time.Second, "all start together", 0)
-	n.sent = 0
-	if after(time.Minute, "nothing happens", 0); n.sent > 60*100 {
-		t.Errorf("an idle minute takes %d packets", n.sent)
-	}
-	n.peers[0].cut, n.peers[0].leaderless = true, true
-	after(2*time.Second, "the holder is cut off", 1)
-	n.peers[0].cut, n.peers[0].leaderless = false, false
-	after(time.Second, "it is back", 1)
-	n.peers[1].ineligible = true
-	after(time.Second, "the holder loses its backend", 0)
-	n.peers[0].leaderless = true
-	after(2*time.Second, "only the holder reaches no server", 2)
-	leaderless(true)
-	after(time.Minute, "no node reaches a server", 2)
-	leaderless(false)
-	after(time.Minute, "the servers are back", 2)
-	leaderless(true)
-	for i := range 7 {
-		n.peers[i].cut = true
-	}
-	after(2500*time.Millisecond, "the holder dies with the servers and all other standbys", 7)
+	})
 }
 
 func TestElectionSettlesAfterAnyFaults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		n := newNetwork(1)
-		for range 40 {
-			p := &n.peers[rapid.IntRange(0, len(n.peers)-1).Draw(t, "node")]
-			p.cut, p.leaderless, p.ineligible = rapid.Bool().Draw(t, "cut"), rapid.Bool().Draw(t, "leaderless"), rapid.Bool().Draw(t, "ineligible")
-			n.run(time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms")) * time.Millisecond)
+		rapid.SyncTest(t, func(t *rapid.T) {
+			faults := neighbortest.Faults{Suppresses: rapid.Bool().Draw(t, "suppresses"), Loss: rapid.SampledFrom([]float64{0, 0.2, 1}).Draw(t, "loss")}
+			n := newNetwork(faults, 5, 1)
+			for _, m := range n.machines {
+				m.Released = faults == neighbortest.Faults{} && rapid.Bool().Draw(t, "released")
+			}
+			for range 20 {
+				m := n.machines[rapid.IntRange(0, len(n.machines)-1).Draw(t, "node")]
+				m.Cut, m.stalled = rapid.Bool().Draw(t, "cut"), rapid.Bool().Draw(t, "stalled")
+				m.serverDown.Store(rapid.Bool().Draw(t, "leaderless"))
+				m.exclude(rapid.Bool().Draw(t, "excluded"))
+				n.run(time.Duration(rapid.IntRange(0, 6000).Draw(t, "ms")) * time.Millisecond)
+			}
+			m := n.machines[3]
+			m.Cut, m.stalled = false, false
+			m.serverDown.Store(false)
+			m.exclude(false)
+			first, _ := n.run(40 * time.Second)
+			if later, _ := n.run(15 * time.Second); len(first) != 1 || !slices.Equal(first, later) || n.machines[first[0]].serverDown.Load() {
+				t.Fatalf("the holders are %v, and then %v", first, later)
+			}
+		})
+	})
+}
+
+func TestTwoHoldersFindEachOther(t *testing.T) {
+	inEachNetwork(t, 2, func(t *testing.T, n *network) {
+		n.machines[1].Cut = true
+		n.run(time.Minute)
+		n.machines[1].Cut = false
+		n.expect(t, 6*time.Second, "the cut between two nodes that reach a server has healed", 0)
+	})
+}
+
+func TestStalledHolderDoesNotTakeTheAddressBack(t *testing.T) {
+	inEachNetwork(t, 2, func(t *testing.T, n *network) {
+		n.machines[0].stalled = true
+		n.expect(t, 2*time.Second, "the holder stalls", 1)
+		n.machines[0].stalled = false
+		for range 20 {
+			n.expect(t, tickInterval+tickJitter, "the former holder runs again", 1)
 		}
-		n.peers[3] = peer{elections: n.peers[3].elections}
-		first, _ := n.run(15 * time.Second)
-		later, _ := n.run(15 * time.Second)
-		if len(first) != 1 || !slices.Equal(first, later) || !n.peers[first[0]].elections[0].claims {
-			t.Fatalf("the holders are %v, and then %v", first, later)
+	})
+}
+
+func TestAddressStaysThroughAnOutageOfTheServers(t *testing.T) {
+	inEachNetwork(t, 2, func(t *testing.T, n *network) {
+		for _, step := range [][2]bool{{true, false}, {true, true}, {true, true}, {true, true}, {true, false}, {false, false}, {false, false}} {
+			n.machines[0].serverDown.Store(step[0])
+			n.machines[1].serverDown.Store(step[1])
+			n.expect(t, 3*time.Second, "the holder loses the servers first, and finds them last", 0)
+		}
+	})
+}
+
+// restart ends the agent of node 0 for an upgrade.
+func (n *network) restart() {
+	a := n.machines[0].announcer
+	for _, ad := range a.addresses {
+		ad.election.pause()
+		a.pacers[false].flush(time.Now(), []*election{ad.election})
+	}
+	n.machines[0].killed = true
+}
+
+func TestAddressWaitsForTheNextAgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(neighbortest.Faults{}, 3, 1)
+		n.machines[0].Released, n.machines[1].Released = true, true
+		for _, released := range []bool{false, false, true, false} { // upgrade, restart, rollback, upgrade
+			n.expect(t, time.Minute, "before the restart", 0)
+			n.restart()
+			if holders, _ := n.run(8 * time.Second); len(holders) > 0 {
+				t.Fatalf("%v hold the address while the agent restarts", holders)
+			}
+			n.start(0)
+			n.machines[0].Released = released
+			n.expect(t, time.Second, "the next agent has started", 0)
+		}
+		if n.run(time.Minute); n.events("Announced") != n.machines[0].events["Announced"] {
+			t.Error("another node has taken the address")
+		}
+		n.restart()
+		n.expect(t, 13*time.Second, "no next agent comes", 1)
+	})
+}
+
+func TestSwitchAnswersForADeadHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(neighbortest.Faults{Suppresses: true}, 2, 1)
+		n.expect(t, 10*time.Second, "at the start", 0)
+		n.machines[0].Cut = true
+		for range 12 {
+			for ip := range n.machines[1].announcer.addresses {
+				n.machines[1].Inbox = append(n.machines[1].Inbox, neighbor.Message{Kind: neighbor.Reply, Target: ip, Peer: n.machines[0].MAC})
+			}
+			n.run(tickInterval + tickJitter)
+		}
+		n.expect(t, 0, "the switch replies from its table", 1)
+	})
+}
+
+func TestLastingConflictIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(neighbortest.Faults{Suppresses: true, DropsFrames: true}, 2, 1)
+		if holders, _ := n.run(time.Minute); len(holders) != 2 || n.events("AddressConflict") != 2 {
+			t.Errorf("the holders %v report %d conflicts, want one each", holders, n.events("AddressConflict"))
+		}
+	})
+}
+
+func TestRateOfARP(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const addresses = 30
+		n := newNetwork(neighbortest.Faults{}, 10, addresses)
+		if _, held := n.run(20 * time.Second); held != addresses {
+			t.Fatalf("%d addresses are held", held)
+		}
+		for _, m := range n.machines[1:] {
+			m.exclude(true)
+		}
+		n.expect(t, 15*time.Second, "one node is left", 0)
+		for _, m := range n.machines {
+			m.exclude(false)
+		}
+		n.run(2 * time.Second)
+		client := n.Plug()
+		n.machines[0].Cut = true
+		if _, held := n.run(2 * time.Second); held != addresses {
+			t.Fatalf("%d addresses are taken over", held)
+		}
+		n.run(addresses / neighbor.LoadBalancerShare * 1200 * time.Millisecond)
+		told := map[string]bool{}
+		for _, m := range client.Inbox {
+			if !m.Frame && m.Kind == neighbor.Announcement {
+				told[m.Target.String()] = true
+			}
+		}
+		if len(told) != addresses {
+			t.Errorf("a client has learned the new holder of %d addresses", len(told))
+		}
+		n.start(5)
+		n.machines[1].stalled = true
+		n.run(700 * time.Millisecond)
+		n.machines[1].stalled = false
+		n.run(6 * time.Second)
+		for i, m := range n.machines {
+			if m.Peak > neighbor.LoadBalancerShare {
+				t.Errorf("node %d has sent %d packets of ARP in a second", i, m.Peak)
+			}
 		}
 	})
 }

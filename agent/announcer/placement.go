@@ -33,14 +33,23 @@ type placement struct {
 	address, source netip.Addr
 	link            neighbor.Link
 	rank            int
+	front           []neighbor.MAC // of the other candidates in the front ranks
 	err             error
 }
 
 // place runs beside the elections, because the kernel may keep a request for a route waiting while it removes links.
 func place(all []candidates, node string, nodes []*corev1.Node) (placements []placement) {
+	neighbors := map[int]map[netip.Addr]neighbor.MAC{}
 	for _, c := range all {
 		p := placement{address: c.address, rank: c.rank(node, nodes)}
-		p.link, p.source, p.err = route(c.address)
+		if p.link, p.source, p.err = route(c.address); p.err == nil && neighbors[p.link.Index] == nil {
+			neighbors[p.link.Index] = p.link.Neighbors()
+		}
+		for _, other := range c.front(nodes) {
+			if mac, ok := neighbors[p.link.Index][nodeAddress(other)]; ok {
+				p.front = append(p.front, mac)
+			}
+		}
 		placements = append(placements, p)
 	}
 	return placements

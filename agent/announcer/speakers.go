@@ -1,0 +1,39 @@
+package announcer
+
+import (
+	"maps"
+	"net/netip"
+	"time"
+
+	"github.com/holt-project/holt/internal/neighbor"
+)
+
+// forgetAfter is the time without a frame after which a machine must be asked by ARP.
+const forgetAfter = 30 * time.Second
+
+// speakers has the machines that speak frames.
+type speakers map[neighbor.MAC]speaker
+
+type speaker struct {
+	node  netip.Addr
+	heard time.Time
+}
+
+// admit notes the sender of a message, and reports whether the election needs the message. A speaker has said
+// everything by frames already. A reply by ARP in its name may even come from a switch, after the speaker's death.
+func (s speakers) admit(now time.Time, m neighbor.Message) bool {
+	_, speaks := s[m.Peer]
+	switch {
+	case m.Frame:
+		s[m.Peer] = speaker{m.Sender, now}
+	case m.Marked || m.Kind == neighbor.Reply:
+		return !speaks
+	case m.Kind == neighbor.Probe || m.Kind == neighbor.Announcement: // the machine was rolled back to release 5369ff2
+		delete(s, m.Peer)
+	}
+	return true
+}
+
+func (s speakers) expire(now time.Time) {
+	maps.DeleteFunc(s, func(_ neighbor.MAC, sp speaker) bool { return now.Sub(sp.heard) > forgetAfter })
+}
