@@ -78,9 +78,10 @@ type address struct {
 // New returns an Announcer without addresses.
 func New(cfg Config, log *slog.Logger) *Announcer {
 	agents := &patience.Processes{Ports: func() []netip.AddrPort { return gossipPorts(cfg.Nodes()) }}
+	opens := time.Now().Add(time.Second)
 	return &Announcer{cfg: cfg, log: log, updates: make(chan []servicefeed.Entry), contact: contact{check: cfg.Check},
 		byService: map[types.NamespacedName][]netip.Addr{}, addresses: map[netip.Addr]*address{},
-		speakers: speakers{}, pacers: map[bool]*pacer{false: {}, true: {}}, ended: agents.Ended,
+		speakers: speakers{}, pacers: map[bool]*pacer{false: {opens: opens}, true: {opens: opens}}, ended: agents.Ended,
 		sockets: sockets{open: map[neighbor.Link]*socket{}, inbox: make(chan received, 64)}}
 }
 

@@ -98,14 +98,16 @@ func TestAddressStaysThroughAnOutageOfTheServers(t *testing.T) {
 	})
 }
 
-// restart ends the agent of node 0 for an upgrade.
-func (n *network) restart() {
-	a := n.machines[0].announcer
+// restart ends the agent of a node for an upgrade.
+func (n *network) restart(i int) {
+	a := n.machines[i].announcer
 	for _, ad := range a.addresses {
-		ad.election.pause()
+		if ad.election.holds {
+			ad.election.pause()
+		}
 		a.pacers[false].flush(time.Now(), []*election{ad.election})
 	}
-	n.machines[0].killed = true
+	n.machines[i].killed = true
 }
 
 func TestAddressWaitsForTheNextAgent(t *testing.T) {
@@ -114,7 +116,7 @@ func TestAddressWaitsForTheNextAgent(t *testing.T) {
 		n.machines[0].Released, n.machines[1].Released = true, true
 		for _, released := range []bool{false, false, true, false} { // upgrade, restart, rollback, upgrade
 			n.expect(t, time.Minute, "before the restart", 0)
-			n.restart()
+			n.restart(0)
 			if holders, _ := n.run(8 * time.Second); len(holders) > 0 {
 				t.Fatalf("%v hold the address while the agent restarts", holders)
 			}
@@ -125,7 +127,7 @@ func TestAddressWaitsForTheNextAgent(t *testing.T) {
 		if n.run(time.Minute); n.events("Announced") != n.machines[0].events["Announced"] {
 			t.Error("another node has taken the address")
 		}
-		n.restart()
+		n.restart(0)
 		n.expect(t, 13*time.Second, "no next agent comes", 1)
 	})
 }
@@ -185,6 +187,9 @@ func TestRateOfARP(t *testing.T) {
 			t.Errorf("a client has learned the new holder of %d addresses", len(told))
 		}
 		n.start(5)
+		n.restart(1)
+		n.start(1)
+		n.run(2 * time.Second)
 		n.machines[1].stalled = true
 		n.run(700 * time.Millisecond)
 		n.machines[1].stalled = false

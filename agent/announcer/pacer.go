@@ -33,6 +33,7 @@ func (o *outbox) refresh() {
 // pacer sends the ARP or NDP of all addresses of one family, within the budget.
 type pacer struct {
 	budget  neighbor.Budget
+	opens   time.Time // no announcement goes earlier, because the last agent may have used the budget up
 	sent    int
 	routine time.Time // of the last packet that could wait
 }
@@ -40,6 +41,9 @@ type pacer struct {
 // try sends a message if the budget allows it.
 func (p *pacer) try(e *election, m neighbor.Message) bool {
 	m.Target = e.address
+	if m.Kind == neighbor.Announcement && time.Now().Before(p.opens) {
+		return false
+	}
 	return p.budget.Spend(neighbor.LoadBalancerShare, func() {
 		p.sent++
 		e.outbox.turn = p.sent
