@@ -74,6 +74,8 @@ type server struct {
 	keys    *encryption.Holder
 	keyring *keyring.Manager
 	backups backups
+
+	virtualIP virtualIP
 	// admission checks the writes of clients and of controllers.
 	admission     admission.Chain
 	fields        *managedfields.Tracker
@@ -202,7 +204,7 @@ func (s *server) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	holdVirtualIP, releaseVirtualIP, err := openVirtualIP(ctx, s.cfg, s.listener, s.raft)
+	holdVirtualIP, releaseVirtualIP, err := s.virtualIP.open(ctx, s.cfg, s.listener, s.raft)
 	if err != nil {
 		return err
 	}
@@ -269,7 +271,7 @@ func (s *server) handler() (http.Handler, error) {
 		join.PathJoin:    http.HandlerFunc(joins.Join),
 		join.PathRenew:   http.HandlerFunc(joins.Renew),
 		join.PathMembers: membersHandler(s.raft, removedServers{s.store, s.raft, s.createOp}, transport(s.client), s.cfg.Log),
-		join.PathStatus:  membership.Status(func() status { return statusOf(s.cfg, s.raft, s.keyring, s.backups) }),
+		join.PathStatus:  membership.Status(func() status { return statusOf(s.cfg, s.raft, s.keyring, s.backups, &s.virtualIP) }),
 		keyring.PathKeys: s.keyring.Handler(),
 	}
 	extra[api.PathWhy] = explainPods(state{s.store, s.raft})

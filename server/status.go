@@ -31,7 +31,7 @@ type status struct {
 	Problems []overview.OwnProblem `json:"problems,omitempty"`
 }
 
-func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b backups) status {
+func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b backups, vip *virtualIP) status {
 	st := raft.Status()
 	out := status{Name: st.Name, Role: st.Role, Voter: st.Voter, Leader: st.Leader, Term: st.Term, CommitIndex: st.CommitIndex,
 		AppliedIndex: st.AppliedIndex, Revision: st.Revision, Digest: st.Digest, Backups: b.status(),
@@ -40,7 +40,8 @@ func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b back
 		out.Keys = &use
 	}
 	out.Problems = slices.Concat[[]overview.OwnProblem](
-	// Each line is one source of problems. A source must answer at once.
+		// Each line is one source of problems. A source must answer at once.
+		vip.problems(cfg.VirtualIP),
 	)
 	return out
 }
