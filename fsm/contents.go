@@ -23,9 +23,19 @@ type Usage struct {
 	Bytes int64 `json:"bytes"`
 }
 
+func (c *Contents) count(resource string, raw []byte) {
+	u := c.Usage[resource]
+	c.Usage[resource] = Usage{u.Objects + 1, u.Bytes + int64(len(raw))}
+}
+
 // ReadContents reads a whole snapshot and verifies it, without knowing its kinds. It keeps one object at a time in
 // memory. It fails with ErrBadSnapshot, or with the error of r.
 func ReadContents(r io.Reader) (Contents, error) {
+	return readContents(r, func(uint64, snapshotRecord) error { return nil })
+}
+
+// readContents passes each object to visit, with the snapshot's revision.
+func readContents(r io.Reader, visit func(uint64, snapshotRecord) error) (Contents, error) {
 	c := Contents{Usage: map[string]Usage{}}
 	s, err := scanSnapshot(r, func(items *itemReader, h snapshotHeader) (*state, error) {
 		c.Revision, c.Index, c.Objects = h.Revision, h.Index, h.Count
@@ -36,8 +46,10 @@ func ReadContents(r io.Reader) (Contents, error) {
 				return nil, err
 			}
 			s.sum.toggleObject(&Object{Key: Key{rec.Resource, rec.Namespace, rec.Name}, Revision: rec.Revision, Raw: rec.Raw})
-			u := c.Usage[rec.Resource]
-			c.Usage[rec.Resource] = Usage{u.Objects + 1, u.Bytes + int64(len(rec.Raw))}
+			c.count(rec.Resource, rec.Raw)
+			if err := visit(h.Revision, rec); err != nil {
+				return nil, err
+			}
 		}
 		for range h.Outcomes {
 			var o snapshotOutcome
@@ -58,10 +70,19 @@ func ReadContents(r io.Reader) (Contents, error) {
 	return c, nil
 }
 
-// StagedContents reads the staged snapshot. It fails with ErrNotStaged if there is none.
+// StagedContents reads the staged snapshot. Of staged objects it returns no Index and no Digest. It fails with
+// ErrNotStaged if nothing is staged.
 func (v View) StagedContents() (Contents, error) {
 	if v.s.staged == nil {
 		return Contents{}, ErrNotStaged
 	}
-	return ReadContents(v.s.staged.reader())
+	staged := v.s.staged.objects
+	if staged == nil {
+		return ReadContents(v.s.staged.reader())
+	}
+	c := Contents{Revision: staged.snapshot, Objects: staged.state.objects.Len(), Usage: map[string]Usage{}}
+	for o := range walk(staged.state.objects, nil) {
+		c.count(o.Resource, o.Raw)
+	}
+	return c, nil
 }

@@ -21,14 +21,21 @@ type Encoder interface {
 
 // Stage is a command: one piece of a snapshot that is to replace the state. The pieces are part of the state, and of
 // its snapshots, until Replace has used them or another staging begins. Its one Result has Err alone.
+//
+// All pieces of a restore have Data, or all have Objects. Data is bounded by MaxStaged, and Replace decodes it all at once.
+// Objects is bounded like the state, and each Stage decodes its own. Release 5369ff2 cannot read a Stage with Objects.
 type Stage struct {
 	// ID names the restore that the piece belongs to.
 	ID string `cbor:"1,keyasint"`
-	// Offset is the size of all pieces before. The piece at 0 drops whatever was staged.
+	// Offset is the size of all pieces before, in bytes of Data or in objects. The piece at 0 drops whatever was staged.
 	Offset uint64 `cbor:"2,keyasint"`
 	Data   []byte `cbor:"3,keyasint,omitempty"`
 	// Drop gives the restore up: what was staged for it goes, and the rest of the command means nothing.
 	Drop bool `cbor:"4,keyasint,omitempty"`
+	// Objects come from SplitSnapshot. Their revisions begin RevisionJump above the state's and above Revision, which is
+	// the snapshot's.
+	Objects  []byte `cbor:"5,keyasint,omitempty"`
+	Revision uint64 `cbor:"6,keyasint,omitempty"`
 }
 
 // Encode returns the command's bytes for the log.
@@ -40,7 +47,7 @@ func (c Stage) Encode() ([]byte, error) { return encodeCommand(commandStage, c) 
 // this binary cannot decode, changes nothing. What was staged is dropped either way.
 type Replace struct {
 	ID string `cbor:"1,keyasint"`
-	// Size is that of all pieces.
+	// Size is that of all pieces, in the unit of Stage.Offset.
 	Size uint64 `cbor:"2,keyasint"`
 	// Keep selects objects that stay as they are now; those in the snapshot are left out.
 	Keep []Selection `cbor:"3,keyasint,omitempty"`
@@ -132,8 +139,13 @@ func (s *Store) applyRestore(index uint64, data []byte) ([]Result, error) {
 
 func (s *Store) stage(index uint64, c Stage) Result {
 	next := *s.state.Load()
-	staged, err := next.staged.with(c)
-	next.index, next.staged = index, staged
+	var err error
+	if len(c.Objects) > 0 && !c.Drop {
+		next.staged, err = s.withObjects(&next, c)
+	} else {
+		next.staged, err = next.staged.with(c)
+	}
+	next.index = index
 	s.publish(&next, nil, nil, nil)
 	return Result{Err: err}
 }
@@ -158,6 +170,9 @@ func (s *Store) replace(index uint64, c Replace) Result {
 func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced, error) {
 	if !now.staged.is(c.ID, c.Size) {
 		return nil, nil, ErrNotStaged
+	}
+	if now.staged.objects != nil {
+		return s.replacedByObjects(now, index, c)
 	}
 	from, err := s.readSnapshot(now.staged.reader())
 	if err != nil {

@@ -64,6 +64,10 @@ type (
 	}
 )
 
+func (o *Object) record() snapshotRecord {
+	return snapshotRecord{o.Resource, o.Namespace, o.Name, o.Revision, o.Raw}
+}
+
 func (o snapshotOutcome) outcome() Outcome {
 	return Outcome{o.ID, o.Verb, Key{o.Resource, o.Namespace, o.Name}, o.Revision, o.Index}
 }
@@ -99,7 +103,7 @@ func (v View) encode(enc *cbor.Encoder) error {
 			skipped--
 			continue
 		}
-		if err := enc.Encode(snapshotRecord{o.Resource, o.Namespace, o.Name, o.Revision, o.Raw}); err != nil {
+		if err := enc.Encode(o.record()); err != nil {
 			return err
 		}
 	}
@@ -137,7 +141,7 @@ func (s *Store) readSnapshot(r io.Reader) (*state, error) {
 		if err := t.load(items, h); err != nil {
 			return nil, err
 		}
-		if t.staged, err = loadStaging(h.Staged, items); err != nil {
+		if t.staged, err = s.loadStaging(h.Staged, items); err != nil {
 			return nil, err
 		}
 		t.revision, t.outcomes.forgotten = h.Revision, h.Forgotten
@@ -185,13 +189,8 @@ func (t *txn) load(items *itemReader, h snapshotHeader) error {
 	if h.Outcomes < 0 || h.Outcomes > MaxOutcomes {
 		return fmt.Errorf("%w: %d outcomes", ErrBadSnapshot, h.Outcomes)
 	}
-	var last []byte
-	for range h.Count {
-		key, err := t.loadObject(items, last)
-		if err != nil {
-			return err
-		}
-		last = key
+	if err := t.loadObjects(items, h.Count); err != nil {
+		return err
 	}
 	t.done = make(map[RequestID]Outcome, h.Outcomes)
 	at := h.Forgotten
@@ -209,23 +208,37 @@ func (t *txn) load(items *itemReader, h snapshotHeader) error {
 	return nil
 }
 
-// loadObject reads an object, whose key must be above last. One that this binary cannot decode stops the restore: to
-// drop it would be to diverge.
-func (t *txn) loadObject(items *itemReader, last []byte) (key []byte, err error) {
-	var rec snapshotRecord
-	if err := items.next(&rec, "object"); err != nil {
-		return nil, err
+// loadObjects reads count objects, whose keys must ascend.
+func (t *txn) loadObjects(items *itemReader, count int) error {
+	var last []byte
+	for range count {
+		var rec snapshotRecord
+		if err := items.next(&rec, "object"); err != nil {
+			return err
+		}
+		key := objectKey(Key{rec.Resource, rec.Namespace, rec.Name})
+		if bytes.Compare(key, last) <= 0 {
+			return fmt.Errorf("%w: %q is out of order", ErrBadSnapshot, key)
+		}
+		if err := t.loadRecord(rec); err != nil {
+			return err
+		}
+		last = key
 	}
+	return nil
+}
+
+// loadRecord adds an object. An object that this binary cannot decode stops the restore: to drop it would be to diverge.
+func (t *txn) loadRecord(rec snapshotRecord) error {
 	o, err := t.object(Key{rec.Resource, rec.Namespace, rec.Name}, rec.Raw, rec.Revision)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	key = objectKey(o.Key)
-	if bytes.Compare(key, last) <= 0 || t.size+o.footprint() > t.schema.maxState {
-		return nil, fmt.Errorf("%w: %s out of order, or beyond what a state can hold", ErrBadSnapshot, o.Key)
+	if _, twice := t.objects.Get(objectKey(o.Key)); twice || t.size+o.footprint() > t.schema.maxState {
+		return fmt.Errorf("%w: %s is there twice, or beyond what a state can hold", ErrBadSnapshot, o.Key)
 	}
 	t.put(nil, o)
-	return key, nil
+	return nil
 }
 
 // itemReader reads the items of a snapshot, and bounds what each may take.

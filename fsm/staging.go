@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// Bounds of a snapshot on its way into the state, in bytes. All servers must draw them at the same place.
+// Bounds of a snapshot that is staged as Stage.Data, in bytes. All servers must draw them at the same place.
 const (
 	// MaxStaged bounds the whole of it, as it is compressed: every server keeps it in memory.
 	MaxStaged = 256 << 20
@@ -30,7 +30,9 @@ var (
 type staging struct {
 	id     string
 	pieces [][]byte // append-only storage that versions share
-	size   uint64
+	// objects is set instead of pieces if the snapshot comes as Stage.Objects. size counts objects then, and not bytes.
+	objects *stagedObjects
+	size    uint64
 	// sum chains the pieces, so that a digest covers them.
 	sum [sha256.Size]byte
 }
@@ -48,7 +50,7 @@ func (s *staging) with(c Stage) (*staging, error) {
 		return nil, nil
 	case c.Drop:
 		return s, nil
-	case c.ID == "" || len(c.Data) == 0 || c.Offset > 0 && !s.is(c.ID, c.Offset):
+	case c.ID == "" || len(c.Data) == 0 || c.Offset > 0 && (!s.is(c.ID, c.Offset) || s.objects != nil):
 		return s, ErrNotStaged
 	case len(c.Data) > MaxPiece, c.Offset+uint64(len(c.Data)) > MaxStaged:
 		return s, ErrStagedTooLarge
@@ -84,24 +86,38 @@ func (s *staging) cover(sum *checksum) {
 	}
 }
 
-// snapshotStaging stands in the header of a snapshot that was taken while another was staged; the pieces follow the
-// objects.
+// snapshotStaging stands in the header of a snapshot that was taken while another was staged; the pieces or the staged
+// objects follow the outcomes.
 type snapshotStaging struct {
 	ID     string `cbor:"1,keyasint"`
 	Pieces int    `cbor:"2,keyasint"`
+	// The rest describes stagedObjects, whose Base is never zero.
+	Objects  int    `cbor:"3,keyasint,omitempty"`
+	Snapshot uint64 `cbor:"4,keyasint,omitempty"`
+	Base     uint64 `cbor:"5,keyasint,omitempty"`
 }
 
 func (s *staging) header() *snapshotStaging {
 	if s == nil {
 		return nil
 	}
-	return &snapshotStaging{s.id, len(s.pieces)}
+	if o := s.objects; o != nil {
+		return &snapshotStaging{ID: s.id, Objects: o.state.objects.Len(), Snapshot: o.snapshot, Base: o.base}
+	}
+	return &snapshotStaging{ID: s.id, Pieces: len(s.pieces)}
 }
 
-// encode writes the pieces.
+// encode writes the pieces or the objects.
 func (s *staging) encode(item func(any) error) error {
 	if s == nil {
 		return nil
+	}
+	if s.objects != nil {
+		for o := range walk(s.objects.state.objects, nil) {
+			if err := item(o.record()); err != nil {
+				return err
+			}
+		}
 	}
 	for _, p := range s.pieces {
 		if err := item(p); err != nil {
@@ -112,20 +128,23 @@ func (s *staging) encode(item func(any) error) error {
 }
 
 // loadStaging is the inverse of encode.
-func loadStaging(h *snapshotStaging, items *itemReader) (*staging, error) {
-	if h == nil {
+func (s *Store) loadStaging(h *snapshotStaging, items *itemReader) (*staging, error) {
+	switch {
+	case h == nil:
 		return nil, nil
+	case h.Base != 0:
+		return s.loadStagedObjects(h, items)
 	}
-	s := newStaging(h.ID)
+	staged := newStaging(h.ID)
 	for range h.Pieces {
 		var piece []byte
 		if err := items.next(&piece, "staged piece"); err != nil {
 			return nil, err
 		}
-		if len(piece) == 0 || len(piece) > MaxPiece || s.size+uint64(len(piece)) > MaxStaged {
+		if len(piece) == 0 || len(piece) > MaxPiece || staged.size+uint64(len(piece)) > MaxStaged {
 			return nil, fmt.Errorf("%w: staged snapshot", ErrBadSnapshot)
 		}
-		s = s.append(piece)
+		staged = staged.append(piece)
 	}
-	return s, nil
+	return staged, nil
 }
