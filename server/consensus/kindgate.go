@@ -60,15 +60,19 @@ func (g *kindGate) checkRestore(ctx context.Context) error {
 		return err
 	}
 	for stored := range contents.Usage {
-		resource := fsm.Family(stored)
-		if released.knows(resource) || g.inUse(resource) {
-			continue
-		}
-		if err := g.agree(ctx, resource, g.members.raft.CurrentTerm()); err != nil {
+		if err := g.checkResource(ctx, stored); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (g *kindGate) checkResource(ctx context.Context, stored string) error {
+	resource := fsm.Family(stored)
+	if released.knows(resource) || g.inUse(resource) {
+		return nil
+	}
+	return g.agree(ctx, resource, g.members.raft.CurrentTerm())
 }
 
 // Every build that stores definitions stores custom objects too.
@@ -121,6 +125,9 @@ func (g *kindGate) record(resource string, term uint64, knowing []raft.ServerID)
 // members.changing.
 func (g *kindGate) admit(joiner *Capabilities) error {
 	if err := joiner.reads(g.members.capabilities); err != nil {
+		return err
+	}
+	if err := g.admitAfterRestore(joiner); err != nil {
 		return err
 	}
 	lacking := joiner.lacks(g.members.capabilities)
