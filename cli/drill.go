@@ -35,8 +35,11 @@ so nothing of production runs twice. Its data is in memory, and goes with the co
 			if err != nil {
 				return err
 			}
-			return backup.Fetch(cmd.Context(), store, args[0], func(path string) error {
-				report, err := drill.Run(cmd.Context(), path, ring, servers)
+			bar := newProgressBar(cmd.ErrOrStderr())
+			defer bar.end()
+			return backup.Fetch(cmd.Context(), store, args[0], bar.show, func(path string) error {
+				report, err := drill.Run(cmd.Context(), path, ring, servers, bar.show)
+				bar.end()
 				switch {
 				case err != nil:
 					return fmt.Errorf("%s: %w", args[0], err)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,9 +12,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server/keyring"
 )
 
@@ -124,6 +127,30 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "This key ring opens the servers' disks, and the backups that are sealed with it.\n"+
 		"Keep it with the backups, but not beside them; a server that has lost its ring starts with this as its --keyring file.")
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n", strings.TrimSpace(string(ring)))
-	return err
+	if _, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n", strings.TrimSpace(string(ring))); err != nil {
+		return err
+	}
+	var printed encryption.Ring
+	if err := json.Unmarshal(ring, &printed); err != nil {
+		return fmt.Errorf("the server's answer is not a key ring: %w", err)
+	}
+	markKeys(cmd, c, keyring.Marks{Exported: printed.IDs()})
+	return nil
+}
+
+// markSaved records that a backup has left the servers, and warns if its key has not.
+func markSaved(cmd *cobra.Command, c *client.Client, id string) {
+	keys := markKeys(cmd, c, keyring.Marks{Saved: []string{id}})
+	if slices.ContainsFunc(keys, func(key keyring.Entry) bool { return key.ID == id && !key.Exported }) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and the backup needs it. Run: holt keys export > keyring.json\n", id)
+	}
+}
+
+// markKeys records the marks for holt status, and returns the keys. A failure does not fail the command, whose work is done.
+func markKeys(cmd *cobra.Command, c *client.Client, marks keyring.Marks) (keys keyring.Listing) {
+	err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathMarks, Query: marks.Query()}, &keys)
+	if err != nil && !apierrors.IsMethodNotSupported(err) { // older servers keep no marks
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the command has worked, but holt status will not know of it: %v\n", err)
+	}
+	return keys
 }

@@ -66,7 +66,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 			return n.runAt(cmd.Context(), "--bind", c.DataDir, c.Bind, agent.server.Upgrades, agent.runWithServer)
 		},
 	}
-	cmd.AddCommand(newServerRecover())
+	cmd.AddCommand(newServerRecover(), newServerRestore())
 	n.add(cmd, "bind", "address at which clients and other nodes reach this server")
 	f := cmd.Flags()
 	f.BoolVar(&withAgent, "agent", false, "run an agent too, with the server's name and address")

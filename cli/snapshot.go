@@ -43,9 +43,25 @@ func oneFile(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// visit calls do with a client of the kubeconfig's cluster.
-func visit(ctx context.Context, kubeconfig string, do func(*backup.Client) error) error {
-	return withClient(ctx, kubeconfig, func(_ context.Context, c *client.Client) error { return do(backup.NewClient(c)) })
+// backupClient makes a client that shows its progress in bar.
+func backupClient(c *client.Client, bar *progressBar) *backup.Client {
+	v := backup.NewClient(c)
+	v.Progress = bar.show
+	return v
+}
+
+// readBackup calls read with the content of a file or of an object in S3, and shows the progress as step.
+func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read func(io.Reader) error) error {
+	bar := newProgressBar(cmd.ErrOrStderr())
+	defer bar.end()
+	return backup.Fetch(cmd.Context(), store, source, bar.show, func(path string) error {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		return read(backup.Progress(bar.show).File(step, f))
+	})
 }
 
 func newSnapshotSave() *cobra.Command {
@@ -62,10 +78,14 @@ cluster's key ring; keep the ring too (holt keys export), elsewhere, or the file
 With --plain it is not sealed: the file shows all Secrets.`,
 		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return visit(cmd.Context(), kubeconfig, func(v *backup.Client) error {
-				h, err := v.SaveTo(cmd.Context(), store, args[0], plain, force)
-				if err != nil {
+			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
+				bar := newProgressBar(cmd.ErrOrStderr())
+				h, err := backupClient(c, bar).SaveTo(cmd.Context(), store, args[0], plain, force)
+				if bar.end(); err != nil {
 					return err
+				}
+				if h.Key != "" {
+					markSaved(cmd, c, h.Key)
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %d objects at revision %d, %s\n", args[0], h.Objects, h.Revision, sealedBy(h))
 				return err
@@ -104,23 +124,21 @@ The checksum is always checked. What is in a sealed snapshot is only told and ch
 			if err != nil {
 				return err
 			}
-			return backup.Fetch(cmd.Context(), store, args[0], func(path string) error {
-				f, err := os.Open(path)
-				if err != nil {
-					return err
-				}
-				defer f.Close()
-				report, err := backup.Inspect(f, ring)
-				if err != nil {
+			var report backup.Report
+			if err := readBackup(cmd, store, args[0], "checking", func(file io.Reader) (err error) {
+				if report, err = backup.Inspect(file, ring); err != nil {
 					return fmt.Errorf("%s: %w", args[0], err)
 				}
-				if output == "json" {
-					enc := json.NewEncoder(cmd.OutOrStdout())
-					enc.SetIndent("", "  ")
-					return enc.Encode(report)
-				}
-				return printReport(cmd.OutOrStdout(), report)
-			})
+				return nil
+			}); err != nil {
+				return err
+			}
+			if output == "json" {
+				enc := json.NewEncoder(cmd.OutOrStdout())
+				enc.SetIndent("", "  ")
+				return enc.Encode(report)
+			}
+			return printReport(cmd.OutOrStdout(), report)
 		},
 	}
 	cmd.Flags().StringVar(&keyring, "keyring", "", "file of the key ring, as holt keys export prints it")
@@ -183,7 +201,7 @@ read everything anew. If the command fails, the state is the old one; if it says
 it is the old one or the new one, on all servers alike.
 
 A snapshot that another cluster has sealed needs that cluster's key ring: --keyring. It is opened here and sent
-to the server over TLS; the ring itself is not sent.`,
+to the server over TLS; the ring itself is not sent. If all servers are gone, see holt server restore --help.`,
 		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !yes {
@@ -193,13 +211,14 @@ to the server over TLS; the ring itself is not sent.`,
 			if err != nil {
 				return err
 			}
-			return visit(cmd.Context(), kubeconfig, func(v *backup.Client) error {
+			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
 				var a backup.Answer
-				err := backup.Fetch(cmd.Context(), store, args[0], func(path string) (err error) {
-					a, err = v.Restore(cmd.Context(), path, ring)
+				bar := newProgressBar(cmd.ErrOrStderr())
+				err := backup.Fetch(cmd.Context(), store, args[0], bar.show, func(path string) (err error) {
+					a, err = backupClient(c, bar).Restore(cmd.Context(), path, ring)
 					return err
 				})
-				if err != nil {
+				if bar.end(); err != nil {
 					return err
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored %d objects of revision %d, kept %d; the cluster's revision was %d and is %d\n",
@@ -226,7 +245,9 @@ func newSnapshotList() *cobra.Command {
 			if len(args) == 1 {
 				return printBucket(cmd, store, args[0])
 			}
-			return visit(cmd.Context(), kubeconfig, func(v *backup.Client) error { return printEntries(cmd.Context(), cmd.OutOrStdout(), v) })
+			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
+				return printEntries(cmd.Context(), cmd.OutOrStdout(), backup.NewClient(c))
+			})
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)

@@ -2,11 +2,14 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -15,8 +18,14 @@ import (
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/overview"
 )
+
+// abandonedCheck is how often a server looks for the staged objects of a restore that has ended.
+const abandonedCheck = 10 * time.Second
 
 // backups saves the state and brings it back.
 type backups struct {
@@ -32,7 +41,7 @@ type backups struct {
 var clusterIdentity = []fsm.Selection{
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-cluster"},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-front-proxy"},
-	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-keyring"},
+	keyListing,
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-service-account-keys"},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-token-", Prefix: true},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: auth.RevokedPrefix, Prefix: true},
@@ -40,6 +49,8 @@ var clusterIdentity = []fsm.Selection{
 	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},
 	{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService},
 }
+
+var keyListing = fsm.Selection{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-keyring"}
 
 // KeptByRestore reports whether a restore keeps the running cluster's object with this key, instead of the backup's.
 func KeptByRestore(k fsm.Key) bool {
@@ -55,7 +66,7 @@ func newBackups(s *server, cluster string) (backups, error) {
 		ClusterCIDR: s.cfg.clusterCIDRs().String(), ServiceCIDR: s.cfg.serviceCIDRs().String(),
 	}
 	saver := backup.NewSaver(state{s.store, s.raft}, s.keys.Ring, here)
-	b := backups{store: s.store, restorer: backup.NewRestorer(s.raft, s.keys.Ring, here, clusterIdentity), log: s.cfg.Log}
+	b := backups{store: s.store, restorer: backup.NewRestorer(restoreLog{s.raft}, s.keys.Ring, here, clusterIdentity), log: s.cfg.Log}
 	if s.cfg.SnapshotInterval > 0 {
 		b.schedule = &backup.Schedule{Dir: s.cfg.SnapshotDir, Interval: s.cfg.SnapshotInterval, Keep: s.cfg.SnapshotKeep, Saver: saver, Log: s.cfg.Log}
 		if s.cfg.SnapshotS3 != "" {
@@ -78,6 +89,21 @@ func newBackups(s *server, cluster string) (backups, error) {
 	return b, nil
 }
 
+// restoreLog is the Raft log as a restore needs it.
+type restoreLog struct{ raft *consensus.Server }
+
+func (l restoreLog) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error) {
+	return l.raft.ProposeCommand(ctx, c)
+}
+
+func (l restoreLog) TakesLarge(ctx context.Context) error {
+	return l.raft.AllKnow(ctx, consensus.ObjectStaging)
+}
+
+func (l restoreLog) Stores(ctx context.Context, resource string) error {
+	return l.raft.Group().AllStore(ctx, resource)
+}
+
 // administers reports whether the request comes from an administrator, or from a server that forwards it. A right to
 // any URL is not enough, because a backup holds every Secret.
 func administers(r *http.Request) bool {
@@ -94,10 +120,20 @@ func (b backups) handlers() map[string]http.Handler {
 	}
 }
 
-// run makes the scheduled backups until ctx ends.
+// run makes the scheduled backups and cleans up after failed restores, until ctx ends.
 func (b backups) run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	if b.schedule != nil {
-		b.schedule.Run(ctx)
+		wg.Go(func() { b.schedule.Run(ctx) })
+	}
+	for {
+		select {
+		case <-time.After(abandonedCheck):
+			b.dropStaged(ctx)
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
@@ -110,9 +146,29 @@ func (b backups) status() *backup.Status {
 	return &st
 }
 
-// dropStaged drops the objects that an earlier leader staged for an unfinished restore.
+// problems warns if backups have left this machine, and the keys that open them have not. The leader speaks for
+// holt snapshot save, so that the warning appears once.
+func (b backups) problems(leads bool) []overview.OwnProblem {
+	uploads := b.schedule != nil && b.schedule.Uploader != nil
+	for i, key := range keyring.Listed(b.store.View()) {
+		where := "holt snapshot save has written backups"
+		switch {
+		case key.Exported:
+			continue
+		case uploads && i == 0:
+			where = "the backups in S3 are encrypted"
+		case !leads || !key.Saved:
+			continue
+		}
+		return []overview.OwnProblem{{Severity: overview.Warning, Command: "holt keys export > keyring.json",
+			Reason: fmt.Sprintf("%s with key %s, which has never been exported: they are lost with the servers", where, key.ID)}}
+	}
+	return nil
+}
+
+// dropStaged drops what an unfinished restore has staged. It does nothing on a follower.
 func (b backups) dropStaged(ctx context.Context) {
-	if err := b.restorer.Drop(ctx, b.store.View().Staged()); err != nil {
-		b.log.Warn("an unfinished restore could not be dropped; the next restore or leader does it", "error", err)
+	if err := b.restorer.DropAbandoned(ctx, b.store.View()); err != nil && !errors.Is(err, consensus.ErrNotLeader) && ctx.Err() == nil {
+		b.log.Warn("an unfinished restore could not be dropped; it is tried again", "error", err)
 	}
 }

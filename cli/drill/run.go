@@ -11,8 +11,10 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -38,8 +40,15 @@ type input struct {
 	Servers int
 }
 
+// output is one message from the child. The last has the report.
+type output struct {
+	Step        string
+	Done, Total int64
+	Report      *Report
+}
+
 // Run drills the backup at path.
-func Run(ctx context.Context, path string, ring encryption.Ring, servers int) (*Report, error) {
+func Run(ctx context.Context, path string, ring encryption.Ring, servers int, progress backup.Progress) (*Report, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -48,7 +57,7 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int) (*
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return nil, errors.New("a drill needs a regular file")
 	}
-	if found, err := backup.Inspect(f, ring); err != nil {
+	if found, err := backup.Inspect(progress.File("checking", f), ring); err != nil {
 		return nil, err
 	} else if !found.Opened {
 		return nil, errors.New("the backup is encrypted: name the output of holt keys export with --keyring")
@@ -63,19 +72,40 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int) (*
 	child.Stdin, child.ExtraFiles, child.Env, child.SysProcAttr = bytes.NewReader(in), []*os.File{f}, []string{}, namespaces()
 	runtime.LockOSThread() // Pdeathsig fires when the starting thread ends
 	defer runtime.UnlockOSThread()
-	out, err := child.Output()
-	switch exit, started := errors.AsType[*exec.ExitError](err); {
+	var stderr bytes.Buffer
+	child.Stderr = &stderr
+	report, err := follow(child, progress)
+	switch _, started := errors.AsType[*exec.ExitError](err); {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("the drill was stopped: %w", context.Cause(ctx))
-	case started && len(exit.Stderr) > 0:
-		return nil, errors.New(strings.TrimPrefix(strings.TrimSpace(string(exit.Stderr)), "holt: "))
+	case started && stderr.Len() > 0:
+		return nil, errors.New(strings.TrimPrefix(strings.TrimSpace(stderr.String()), "holt: "))
 	case started:
 		return nil, fmt.Errorf("the drill ended early (%w): if memory is short, use --servers 1", err)
 	case err != nil:
 		return nil, fmt.Errorf("the drill gets no namespaces (%w): run it as root", err)
+	case report == nil:
+		return nil, errors.New("the drill ended without a report")
 	}
-	report := &Report{}
-	return report, json.Unmarshal(out, report)
+	return report, nil
+}
+
+// follow runs the child, passes its progress on, and returns its report.
+func follow(child *exec.Cmd, progress backup.Progress) (*Report, error) {
+	stdout, err := child.StdoutPipe()
+	if err == nil {
+		err = child.Start()
+	}
+	if err != nil {
+		return nil, err
+	}
+	var last output
+	for messages := json.NewDecoder(stdout); last.Report == nil && messages.Decode(&last) == nil; {
+		if last.Report == nil {
+			progress(last.Step, last.Done, last.Total)
+		}
+	}
+	return last.Report, child.Wait()
 }
 
 func namespaces() *syscall.SysProcAttr {
@@ -104,21 +134,37 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	}
 	// If memory runs out, the kernel should kill the drill rather than production. The drill works without this too.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
-	header, objects, err := readBackup(inheritedFile, in.Ring)
+	var writing sync.Mutex
+	send := func(o output) error {
+		writing.Lock()
+		defer writing.Unlock()
+		return json.NewEncoder(stdout).Encode(o)
+	}
+	progress := func(step string, done, total int64) { _ = send(output{Step: step, Done: done, Total: total}) } // the report's error counts
+	header, objects, err := readBackup(inheritedFile, in.Ring, progress)
 	if err != nil {
 		return err
 	}
+	debug.FreeOSMemory() // the decoded backup is as large as a server's state
 	clients, err := startServers(ctx, header, in.Servers)
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	if _, err := backup.NewClient(clients[0]).Restore(ctx, inheritedFile, in.Ring); err != nil {
+	restorer := backup.NewClient(clients[0])
+	restorer.Progress = progress
+	if _, err := restorer.Restore(ctx, inheritedFile, in.Ring); err != nil {
 		return fmt.Errorf("the restore failed: %w", err)
 	}
 	report := &Report{Backup: header, Servers: in.Servers, RestoreSeconds: time.Since(began).Seconds(), Read: map[string]int{}}
+	var done, total int64
+	for _, o := range objects {
+		total += o.size
+	}
 	for i, o := range objects {
 		report.verify(ctx, clients[i%len(clients)], o)
+		done += o.size
+		progress("reading back", done, total)
 	}
-	return json.NewEncoder(stdout).Encode(report)
+	return send(output{Report: report})
 }

@@ -28,9 +28,8 @@ const raftTimeout = 2 * time.Second
 func startServers(ctx context.Context, h backup.Header, n int) (clients []*client.Client, err error) {
 	c := server.Config{NoControllers: true, NoSites: true, Bind: netip.MustParseAddr("127.0.1.0"), Port: server.DefaultPort,
 		GossipPort: gossip.DefaultPort, HeartbeatTimeout: raftTimeout, ElectionTimeout: raftTimeout, MinVoters: 1, Log: slog.New(slog.DiscardHandler)}
-	if err := errors.Join(parseRanges(h.ClusterCIDR, &c.ClusterCIDR, &c.SecondaryClusterCIDR),
-		parseRanges(h.ServiceCIDR, &c.ServiceCIDR, &c.SecondaryServiceCIDR)); err != nil {
-		return nil, fmt.Errorf("%w: %w", backup.ErrDamaged, err)
+	if err := c.SetRangesOf(h); err != nil {
+		return nil, err
 	}
 	if c.ServiceCIDR.Addr().Is6() {
 		c.Bind = netip.MustParseAddr("fd68:6f6c:7464::")
@@ -51,11 +50,6 @@ func startServers(ctx context.Context, h backup.Header, n int) (clients []*clien
 		}
 	}
 	return clients, nil
-}
-
-func parseRanges(text string, primary, secondary *netip.Prefix) error {
-	first, second, _ := strings.Cut(text, ",")
-	return errors.Join(primary.UnmarshalText([]byte(first)), secondary.UnmarshalText([]byte(second)))
 }
 
 func startServer(ctx context.Context, c server.Config) (*client.Client, error) {

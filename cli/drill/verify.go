@@ -41,17 +41,18 @@ type Report struct {
 type object struct {
 	key      fsm.Key
 	uid      types.UID
+	size     int64
 	resource schema.GroupVersionResource
 }
 
 // readBackup decodes every object of the file.
-func readBackup(path string, ring encryption.Ring) (h backup.Header, objects []object, err error) {
+func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h backup.Header, objects []object, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return h, nil, err
 	}
 	defer f.Close()
-	file, err := backup.Open(f)
+	file, err := backup.Open(progress.File("decoding", f))
 	if err != nil {
 		return h, nil, err
 	}
@@ -66,7 +67,7 @@ func readBackup(path string, ring encryption.Ring) (h backup.Header, objects []o
 	}
 	reg.Extend(customresources.NewCatalog(store, nil).Kinds)
 	for stored := range store.View().All() {
-		o, k := object{key: stored.Key, uid: stored.Value.GetUID()}, reg.ByStore(stored.Resource)
+		o, k := object{key: stored.Key, uid: stored.Value.GetUID(), size: int64(len(stored.Raw))}, reg.ByStore(stored.Resource)
 		if custom, ok := stored.Value.(*kinds.CustomObject); ok {
 			k = reg.Of(custom) // its own version needs no conversion webhook
 		}

@@ -50,13 +50,13 @@ func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt) error
 	})
 }
 
-// Get opens an object.
-func (b *Bucket) Get(ctx context.Context, key string) (content io.ReadCloser, err error) {
+// Get opens an object. size is zero if the store does not tell it.
+func (b *Bucket) Get(ctx context.Context, key string) (content io.ReadCloser, size int64, err error) {
 	err = b.do(ctx, request{method: http.MethodGet, key: key}, func(resp *http.Response) error {
-		content = resp.Body
+		content, size = resp.Body, max(0, resp.ContentLength)
 		return nil
 	})
-	return content, err
+	return content, size, err
 }
 
 // Delete removes an object.

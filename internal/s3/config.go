@@ -23,9 +23,9 @@ import (
 const (
 	// Scheme begins the address of an object or folder: s3://BUCKET/KEY.
 	Scheme = "s3://"
-	// stall is how long a connection may be silent. requestTimeout bounds a whole transfer.
+	// stall is how long a connection may be silent. requestTimeout bounds a whole transfer: 2 GiB at 500 kbit/s.
 	stall          = time.Minute
-	requestTimeout = 2 * time.Hour
+	requestTimeout = 10 * time.Hour
 )
 
 // Config says how to reach a store. The usual AWS_ variables stand in for empty fields.

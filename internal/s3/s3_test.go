@@ -41,7 +41,7 @@ func TestObjectsWithOddNamesInPages(t *testing.T) {
 	if err != nil || len(objects) != 5 || objects[4].Size != 7 {
 		t.Fatal(objects, err)
 	}
-	body, err := b.Get(t.Context(), objects[4].Key)
+	body, _, err := b.Get(t.Context(), objects[4].Key)
 	must(t, err)
 	defer body.Close()
 	if got, err := io.ReadAll(body); string(got) != "content" || err != nil {

@@ -9,16 +9,23 @@ import (
 	"net/http"
 	"os"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/encryption"
 )
 
 // Client is the client of a Handler.
-type Client struct{ client *client.Client }
+type Client struct {
+	// Progress may be nil.
+	Progress Progress
+	client   *client.Client
+}
 
 // NewClient makes a Client that uses c.
-func NewClient(c *client.Client) *Client { return &Client{c} }
+func NewClient(c *client.Client) *Client { return &Client{client: c} }
 
 // Save writes a file of the cluster's state, which only its owner may read, and returns its header. The file is there
 // once it is whole and checked, and not before. Unless force is true it must not be there yet.
@@ -33,7 +40,7 @@ func (c *Client) Save(ctx context.Context, path string, plain, force bool) (Head
 		return Header{}, err
 	}
 	defer body.Close()
-	return receive(body, path)
+	return receive(c.Progress.Reader("saving", body, 0), path)
 }
 
 // receive writes a backup to path, if it arrives whole.
@@ -53,10 +60,13 @@ func receive(body io.Reader, path string) (header Header, err error) {
 // cluster's own, the file is opened here and sent plain.
 func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring) (Answer, error) {
 	var done Answer
-	if err := check(path, ring); err != nil {
+	if err := c.checkSize(ctx, path); err != nil {
 		return done, err
 	}
-	open := func() (io.ReadCloser, error) { return opened(path, ring) }
+	if err := check(path, ring, c.Progress); err != nil {
+		return done, err
+	}
+	open := func() (io.ReadCloser, error) { return opened(path, ring, c.Progress) }
 	answer, err := c.client.Stream(ctx, client.Request{Method: http.MethodPost, Path: PathRestore, Body: open,
 		ContentType: "application/octet-stream"})
 	if err != nil {
@@ -69,6 +79,19 @@ func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring)
 	return done, nil
 }
 
+// checkSize fails if the file is too large for the cluster as it is now.
+func (c *Client) checkSize(ctx context.Context, path string) error {
+	const framing = fsm.MaxStaged / 2048 // more than frames, seals and header add to a body
+	if info, err := os.Stat(path); err != nil || info.Size() <= fsm.MaxStaged+framing {
+		return err
+	}
+	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: PathRestore}, nil)
+	if apierrors.IsMethodNotSupported(err) {
+		return fmt.Errorf("%w: upgrade the servers first, with holt upgrade --to FILE", ErrTooLarge)
+	}
+	return err
+}
+
 // List returns the scheduled files of the server that answers.
 func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	var entries []Entry
@@ -76,25 +99,32 @@ func (c *Client) List(ctx context.Context) ([]Entry, error) {
 }
 
 // check reads the whole file before anything is sent.
-func check(path string, ring encryption.Ring) error {
+func check(path string, ring encryption.Ring, progress Progress) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if _, err := Inspect(f, ring); err != nil {
+	if _, err := Inspect(progress.File("checking", f), ring); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
 }
 
 // opened returns the file as it is to be sent.
-func opened(path string, ring encryption.Ring) (io.ReadCloser, error) {
+func opened(path string, ring encryption.Ring, progress Progress) (io.ReadCloser, error) {
 	f, err := os.Open(path)
-	if err != nil || ring.Primary() == "" {
-		return f, err
+	if err != nil {
+		return nil, err
 	}
-	file, err := Open(f)
+	content := progress.File("restoring", f)
+	if ring.Primary() == "" {
+		return struct {
+			io.Reader
+			io.Closer
+		}{content, f}, nil
+	}
+	file, err := Open(content)
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}

@@ -25,8 +25,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // cluster is a store with a log of its own. It is a backup.State and a backup.Log.
 type cluster struct {
 	*fsm.Store
-	lost failure // what Linearize and ProposeCommand fail with
-	each func()  // called before each command, unless nil
+	lost    failure // what Linearize and ProposeCommand fail with
+	older   error   // what TakesLarge fails with
+	unknown error   // what Stores fails with
+	each    func()  // called before each command, unless nil
 }
 
 func newCluster(t testing.TB, names ...string) *cluster {
@@ -79,6 +81,10 @@ func (c *cluster) ProposeCommand(ctx context.Context, e fsm.Encoder) (fsm.Result
 	}
 	return results[0], nil
 }
+
+func (c *cluster) TakesLarge(context.Context) error { return c.older }
+
+func (c *cluster) Stores(context.Context, string) error { return c.unknown }
 
 func (c *cluster) names() string {
 	out := ""

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -16,7 +17,8 @@ import (
 const (
 	// PathSave answers GET with a file. The query plain=true leaves it unsealed.
 	PathSave = "/holt/v1/snapshot"
-	// PathRestore takes a file by POST, and answers with an Answer.
+	// PathRestore takes a file by POST, and answers with an Answer. It answers GET with 200 if the cluster takes a
+	// large backup now, and otherwise with 413 and the reason. Release 5369ff2 answers GET with 405.
 	PathRestore = "/holt/v1/snapshot/restore"
 	// PathList answers GET with the scheduled files of this server, a list of Entry.
 	PathList = "/holt/v1/snapshots"
@@ -25,8 +27,8 @@ const (
 const (
 	// stall is how long a client may take for a part of a stream.
 	stall = time.Minute
-	// maxFile bounds what a client may send: what can be staged, and room for seals, frames and the header.
-	maxFile = fsm.MaxStaged + fsm.MaxStaged/64 + 1<<20
+	// maxFile bounds what a client or a store may send: twice the encoded objects of the largest state.
+	maxFile = fsm.MaxState / 2
 )
 
 // Answer is what a restore has done.
@@ -84,6 +86,10 @@ func (d *deadlineWriter) Write(b []byte) (int, error) {
 
 // Restore takes a file and restores it, if this server leads; otherwise the leader does.
 func (h *Handler) Restore(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		h.takesLarge(w, r)
+		return
+	}
 	if !h.admit(w, r, http.MethodPost) {
 		return
 	}
@@ -99,6 +105,17 @@ func (h *Handler) Restore(w http.ResponseWriter, r *http.Request) {
 		h.Log.Warn("a snapshot was restored", "objects", done.Objects, "before", done.Before, "snapshot", done.Snapshot, "after", done.After)
 		return Answer(done), nil
 	})
+}
+
+func (h *Handler) takesLarge(w http.ResponseWriter, r *http.Request) {
+	if !h.admit(w, r, http.MethodGet) {
+		return
+	}
+	if err := h.Restorer.log.TakesLarge(r.Context()); err != nil {
+		handlerErrors.Write(w, fmt.Errorf("%w: %w", ErrTooLarge, err))
+		return
+	}
+	admin.WriteJSON(w, http.StatusOK, struct{}{})
 }
 
 // deadlineReader gives a client time for each part, as deadlineWriter does.
@@ -144,7 +161,8 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, method string) b
 }
 
 var handlerErrors = admin.Errors{
-	{Err: fsm.ErrStagedTooLarge, Code: http.StatusRequestEntityTooLarge},
+	{Err: ErrTooLarge, Code: http.StatusRequestEntityTooLarge},
+	{Err: ErrInterrupted, Code: http.StatusServiceUnavailable},
 	{Err: ErrBusy, Code: http.StatusConflict},
 	{Err: fsm.ErrNotStaged, Code: http.StatusConflict},
 	{Err: ErrNotBackup, Code: http.StatusUnprocessableEntity},

@@ -2,12 +2,14 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/holt-project/holt/internal/s3"
 )
@@ -28,25 +30,27 @@ func (c *Client) SaveTo(ctx context.Context, store s3.Config, target string, pla
 		if h, err = c.Save(ctx, file, plain, false); err != nil {
 			return err
 		}
-		return upload(ctx, bucket, key, file)
+		return upload(ctx, bucket, key, file, c.Progress)
 	})
 	return h, err
 }
 
 // Fetch calls use with the path of a backup. A source in S3 is downloaded to a temporary file for that time.
-func Fetch(ctx context.Context, store s3.Config, source string, use func(path string) error) error {
+func Fetch(ctx context.Context, store s3.Config, source string, progress Progress, use func(path string) error) error {
 	if !strings.HasPrefix(source, s3.Scheme) {
 		return use(source)
 	}
 	return staged(store, source, func(bucket *s3.Bucket, key, file string) error {
-		body, err := bucket.Get(ctx, key)
+		body, size, err := bucket.Get(ctx, key)
 		if err != nil {
 			return err
 		}
 		defer body.Close()
-		limited := &io.LimitedReader{R: body, N: maxFile}
+		limited := &io.LimitedReader{R: progress.Reader("downloading", body, size), N: maxFile}
 		if _, err = receive(limited, file); limited.N == 0 {
-			err = errBeyondRestore
+			err = fmt.Errorf("%w: it is larger than any state", ErrNotBackup)
+		} else if errors.Is(err, syscall.ENOSPC) {
+			err = fmt.Errorf("%w: set TMPDIR to a folder with room for the backup", err)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", source, err)

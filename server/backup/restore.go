@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -13,12 +13,11 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/consensus"
 )
 
 const (
-	// pieceSize is what one entry of the log carries of a snapshot: well below what would keep a slow follower busy.
-	pieceSize = 512 << 10
-	// replaceTimeout bounds the wait for the one entry that takes long to apply, dropTimeout that for giving up.
+	// replaceTimeout bounds the wait for the entry that may decode a whole backup, dropTimeout that for giving up.
 	replaceTimeout = 5 * time.Minute
 	dropTimeout    = 5 * time.Second
 )
@@ -33,11 +32,19 @@ var (
 	ErrNewer = errors.New("the snapshot is of a newer version of Kubernetes' API than this cluster serves: upgrade it first")
 	// ErrUnsuitable says that the state machine refused the snapshot, and why.
 	ErrUnsuitable = errors.New("the snapshot cannot be restored here")
+	// ErrTooLarge says that not all servers are known to take a backup of this size. The error names the next step.
+	ErrTooLarge = fmt.Errorf("a backup above %d MiB is restored only while all servers answer and have a version that can", fsm.MaxStaged>>20)
+	// ErrInterrupted says that a piece of the backup was not committed in time.
+	ErrInterrupted = errors.New("the restore was interrupted, and nothing has changed: try again")
 )
 
 // Log is the replicated log, as its leader writes it.
 type Log interface {
 	ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error)
+	// TakesLarge fails unless all servers know fsm.Stage.Objects.
+	TakesLarge(ctx context.Context) error
+	// Stores fails unless all servers know the resource.
+	Stores(ctx context.Context, resource string) error
 }
 
 // Restorer brings files back into the running cluster. It works on the leader alone.
@@ -47,7 +54,7 @@ type Restorer struct {
 	here Header
 	keep []fsm.Selection
 
-	mu sync.Mutex // held by the one restore that is under way
+	current atomic.Pointer[string] // the ID of the one restore that is under way
 }
 
 // NewRestorer makes a restorer. here is the header that this cluster's own files have; keep selects what stays as it is,
@@ -59,10 +66,11 @@ func NewRestorer(log Log, ring func() encryption.Ring, here Header, keep []fsm.S
 // Restore replaces the cluster's state by that of the file. After an error the state is as before, except after
 // consensus.ErrUnknownOutcome of the last step: then it is the old one or the new one, whole.
 func (r *Restorer) Restore(ctx context.Context, file io.Reader) (fsm.Replaced, error) {
-	if !r.mu.TryLock() {
+	id := uuid.NewString()
+	if !r.current.CompareAndSwap(nil, &id) {
 		return fsm.Replaced{}, ErrBusy
 	}
-	defer r.mu.Unlock()
+	defer r.current.Store(nil)
 	f, err := Open(file)
 	if err != nil {
 		return fsm.Replaced{}, err
@@ -74,14 +82,15 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader) (fsm.Replaced, e
 	if err != nil {
 		return fsm.Replaced{}, err
 	}
-	id := uuid.NewString()
 	var done fsm.Replaced
 	size, err := r.stage(ctx, id, body)
 	if err == nil {
 		done, err = r.replace(ctx, fsm.Replace{ID: id, Size: size, Keep: r.keep})
+	} else if errors.Is(err, consensus.ErrUnknownOutcome) {
+		err = fmt.Errorf("%w (%v)", ErrInterrupted, err)
 	}
 	if err != nil {
-		_ = r.Drop(context.WithoutCancel(ctx), id) // if it fails, the next leader does it
+		_ = r.drop(context.WithoutCancel(ctx), id) // if it fails, DropAbandoned does it
 	}
 	return done, err
 }
@@ -92,63 +101,44 @@ func (r *Restorer) suits(h Header) error {
 		return fmt.Errorf("%w: pods %s and Services %s, not %s and %s: begin a cluster with --cluster-cidr and --service-cidr of the snapshot",
 			ErrOtherRanges, h.ClusterCIDR, h.ServiceCIDR, r.here.ClusterCIDR, r.here.ServiceCIDR)
 	}
+	return h.checkVersion(r.here.Kubernetes)
+}
+
+// checkVersion refuses a backup of a newer API than kubernetes.
+func (h Header) checkVersion(kubernetes string) error {
 	theirs, err := version.ParseGeneric(h.Kubernetes)
 	if err != nil {
 		return fmt.Errorf("%w: its version of Kubernetes is %q", ErrDamaged, h.Kubernetes)
 	}
-	ours, err := version.ParseGeneric(r.here.Kubernetes)
+	ours, err := version.ParseGeneric(kubernetes)
 	if err != nil {
 		return err
 	}
 	if theirs.Major() > ours.Major() || theirs.Major() == ours.Major() && theirs.Minor() > ours.Minor() {
-		return fmt.Errorf("%w: %s, and not %s", ErrNewer, h.Kubernetes, r.here.Kubernetes)
+		return fmt.Errorf("%w: %s, and not %s", ErrNewer, h.Kubernetes, kubernetes)
 	}
 	return nil
-}
-
-// stage brings the body into the log, piece by piece, and returns its size. When it returns without an error, all of the
-// file has been read and found to be sound.
-func (r *Restorer) stage(ctx context.Context, id string, body io.Reader) (uint64, error) {
-	piece := make([]byte, pieceSize)
-	var size uint64
-	for {
-		n, err := io.ReadFull(body, piece)
-		if n > 0 {
-			res, failed := r.log.ProposeCommand(ctx, fsm.Stage{ID: id, Offset: size, Data: piece[:n]})
-			if failed = errors.Join(failed, res.Err); failed != nil {
-				return size, failed
-			}
-			size += uint64(n)
-		}
-		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // ReadFull's: the body ends in this piece
-			return size, nil
-		case err != nil:
-			return size, err
-		}
-	}
 }
 
 func (r *Restorer) replace(ctx context.Context, c fsm.Replace) (fsm.Replaced, error) {
 	ctx, cancel := context.WithTimeout(ctx, replaceTimeout)
 	defer cancel()
-	res, err := r.log.ProposeCommand(ctx, c)
-	switch {
-	case err != nil:
+	res, err := propose(ctx, r.log, c)
+	if err != nil {
 		return fsm.Replaced{}, err
-	case errors.Is(res.Err, fsm.ErrNotStaged):
-		return fsm.Replaced{}, res.Err
-	case res.Err != nil:
-		return fsm.Replaced{}, fmt.Errorf("%w: %w", ErrUnsuitable, res.Err)
 	}
 	return *res.Replaced, nil
 }
 
-// Drop discards the staged pieces of an unfinished restore. An empty ID does nothing.
-func (r *Restorer) Drop(ctx context.Context, id string) error {
-	if id == "" {
+// DropAbandoned discards what is staged in the view, unless its restore is under way here.
+func (r *Restorer) DropAbandoned(ctx context.Context, v fsm.View) error {
+	if current := r.current.Load(); v.Staged() == "" || current != nil && *current == v.Staged() {
 		return nil
 	}
+	return r.drop(ctx, v.Staged())
+}
+
+func (r *Restorer) drop(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, dropTimeout)
 	defer cancel()
 	_, err := r.log.ProposeCommand(ctx, fsm.Stage{ID: id, Drop: true})

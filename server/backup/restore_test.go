@@ -120,7 +120,7 @@ func TestAnInterruptedRestoreIsDropped(t *testing.T) {
 	c.each = func() {
 		if pieces++; pieces == 2 {
 			c.each = nil
-			if err := r.Drop(t.Context(), c.View().Staged()); err != nil {
+			if err := backup.NewRestorer(c, nil, here, nil).DropAbandoned(t.Context(), c.View()); err != nil {
 				t.Error(err)
 			}
 		}
@@ -128,7 +128,7 @@ func TestAnInterruptedRestoreIsDropped(t *testing.T) {
 	if _, err := r.Restore(t.Context(), bytes.NewReader(data)); !errors.Is(err, fsm.ErrNotStaged) || c.names() != "mine " {
 		t.Errorf("%v, there is %s", err, c.names())
 	}
-	if index := c.View().Index(); r.Drop(t.Context(), "") != nil || c.View().Index() != index {
+	if index := c.View().Index(); r.DropAbandoned(t.Context(), c.View()) != nil || c.View().Index() != index {
 		t.Error("there was nothing to drop, and yet an entry")
 	}
 }

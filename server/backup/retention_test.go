@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/s3/s3test"
 	"github.com/holt-project/holt/server/backup"
 )
@@ -46,17 +45,6 @@ func TestFilesOfAWrongClockGoFirst(t *testing.T) {
 			t.Errorf("the files are of %s", got)
 		}
 	})
-}
-
-func TestABackupBeyondTheRestoreLimitIsReported(t *testing.T) {
-	const name = "holt-20000101T000000Z.snapshot"
-	dir := folderWith(t, name)
-	if err := os.Truncate(filepath.Join(dir, name), fsm.MaxStaged+1); err != nil {
-		t.Fatal(err)
-	}
-	if got := schedule(t, dir, newCluster(t), plenty).Status().Error; !strings.Contains(got, "256 MiB") {
-		t.Errorf("the status has the error %q", got)
-	}
 }
 
 func TestADamagedFileHoldsUpNoUpload(t *testing.T) {

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/datadir"
 )
 
@@ -31,8 +29,6 @@ const (
 
 // ErrDiskFull says that a file was not written because it would have filled the disk.
 var ErrDiskFull = errors.New("too little space is left on the disk")
-
-var errBeyondRestore = fmt.Errorf("the backup is larger than the %d MiB that a restore takes: keep fewer or smaller objects", fsm.MaxStaged>>20)
 
 // Schedule writes a file at regular intervals, and removes the oldest beyond a number.
 type Schedule struct {
@@ -232,9 +228,6 @@ func (s *Schedule) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := Status{Dir: s.Dir, Newest: s.newest(), Error: s.failed}
-	if info, err := os.Stat(filepath.Join(s.Dir, nameAt(st.Newest))); err == nil && info.Size() > fsm.MaxStaged {
-		st.Error = cmp.Or(st.Error, errBeyondRestore.Error())
-	}
 	if s.Uploader != nil {
 		st.S3 = s.Uploader.report()
 	}
@@ -259,9 +252,7 @@ func (s *Schedule) entry(name string) Entry {
 		return e
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err == nil {
-		e.Bytes = info.Size()
-	}
+	e.Bytes = sizeOf(f)
 	file, err := Open(f)
 	if err != nil {
 		e.Error = err.Error()

@@ -81,9 +81,9 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 	for _, name := range slices.Backward(local[max(0, len(local)-u.keep):]) {
 		if !slices.Contains(stored, name) {
 			file := filepath.Join(s.Dir, name)
-			err := check(file, encryption.Ring{})
+			err := check(file, encryption.Ring{}, nil)
 			if err == nil {
-				err = upload(ctx, u.bucket, u.folder+name, file)
+				err = upload(ctx, u.bucket, u.folder+name, file, nil)
 			} else if !errors.Is(err, os.ErrNotExist) {
 				damaged = fmt.Errorf("%w: move that file out of the folder, and check the disk", err)
 				continue
@@ -132,11 +132,15 @@ func (u *Uploader) report() *Status {
 	return new(u.status)
 }
 
-func upload(ctx context.Context, bucket *s3.Bucket, key, file string) error {
+func upload(ctx context.Context, bucket *s3.Bucket, key, file string, progress Progress) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	return bucket.Put(ctx, key, f)
+	if progress == nil {
+		return bucket.Put(ctx, key, f)
+	}
+	size := sizeOf(f)
+	return bucket.Put(ctx, key, progressReaderAt{f, func(done int64) { progress("uploading", done, size) }})
 }

@@ -16,6 +16,8 @@ const (
 	PathKeys = "/holt/v1/keys"
 	// PathRing answers GET with the server's ring, secrets included.
 	PathRing = PathKeys + "/ring"
+	// PathMarks takes the query of Marks by POST, and answers with the Listing. Release 5369ff2 answers with 405.
+	PathMarks = PathKeys + "/marks"
 )
 
 // changeTimeout bounds a rotation and a drop.
@@ -40,6 +42,9 @@ func (m *Manager) Handler() http.Handler {
 	mux.HandleFunc("POST "+PathKeys, m.onLeader(func(ctx context.Context, _ *http.Request) (any, error) {
 		id, err := m.Rotate(ctx, time.Now())
 		return Rotation{id}, err
+	}))
+	mux.HandleFunc("POST "+PathMarks, m.onLeader(func(ctx context.Context, r *http.Request) (any, error) {
+		return m.Mark(ctx, Marks{Saved: r.URL.Query()["saved"], Exported: r.URL.Query()["exported"]})
 	}))
 	mux.HandleFunc("DELETE "+PathKeys+"/{id}", m.onLeader(func(ctx context.Context, r *http.Request) (any, error) {
 		return struct{}{}, m.Drop(ctx, r.PathValue("id"))

@@ -28,6 +28,10 @@ var secretKey = fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}
 type Entry struct {
 	ID      string    `json:"id"`
 	Created time.Time `json:"created"`
+	// Saved says that holt snapshot save has written a backup with the key. Exported says that holt keys export has
+	// printed the key. A leader of release 5369ff2 forgets both when it changes the listing.
+	Saved    bool `json:"saved,omitempty"`
+	Exported bool `json:"exported,omitempty"`
 }
 
 // Listing is the cluster's keys, the primary one first. It holds no secret.
@@ -37,10 +41,13 @@ type Listing []Entry
 func ListingOf(ring encryption.Ring) Listing {
 	var l Listing
 	for _, k := range ring.Keys() {
-		l = append(l, Entry{k.ID, k.Created})
+		l = append(l, Entry{ID: k.ID, Created: k.Created})
 	}
 	return l
 }
+
+// Listed returns the cluster's keys as the state lists them.
+func Listed(v fsm.View) Listing { return load(v).Listing }
 
 // IDs returns the keys' IDs.
 func (l Listing) IDs() []string {

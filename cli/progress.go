@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	barWidth = 30
+	// A terminal's line is redrawn every barRefresh. Other outputs get a new line every plainRefresh.
+	barRefresh   = 200 * time.Millisecond
+	plainRefresh = 5 * time.Second
+)
+
+// progressBar shows how far a transfer is. A short transfer shows nothing. Any goroutine may call its methods.
+type progressBar struct {
+	out      io.Writer
+	terminal bool
+
+	mu           sync.Mutex
+	last         time.Time // when the bar was made or drawn; guarded by mu, like the rest
+	drawn, ended bool
+}
+
+func newProgressBar(out io.Writer) *progressBar {
+	b := &progressBar{out: out, last: time.Now()}
+	if f, ok := out.(*os.File); ok {
+		_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+		b.terminal = err == nil
+	}
+	return b
+}
+
+// show is a backup.Progress.
+func (b *progressBar) show(step string, done, total int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if since := time.Since(b.last); b.ended || since < barRefresh || !b.terminal && since < plainRefresh {
+		return
+	}
+	b.last = time.Now()
+	amount, bar := fmt.Sprintf("%d MiB", done>>20), ""
+	if total > 0 {
+		done = min(done, total)
+		filled := int(barWidth * done / total)
+		amount = fmt.Sprintf("%d%%, %d of %d MiB", 100*done/total, done>>20, total>>20)
+		bar = "[" + strings.Repeat("=", filled) + strings.Repeat(" ", barWidth-filled) + "] "
+	}
+	if b.drawn = b.terminal; b.terminal {
+		fmt.Fprintf(b.out, "\r%-12s %s%s\x1b[K", step, bar, amount)
+	} else {
+		fmt.Fprintf(b.out, "%s: %s\n", step, amount)
+	}
+}
+
+// end erases the bar, and shows nothing afterwards.
+func (b *progressBar) end() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.drawn {
+		fmt.Fprint(b.out, "\r\x1b[K")
+	}
+	b.drawn, b.ended = false, true
+}

@@ -1,0 +1,109 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/holt-project/holt/fsm"
+)
+
+const (
+	// pieceSize is what one entry of the log carries of a backup: well below what would keep a slow follower busy.
+	pieceSize = 512 << 10
+	// A small backup has less than smallBody bytes, and its objects have less than smallState. One entry decodes it in
+	// about a second.
+	smallBody  = 8 << 20
+	smallState = 32 << 20
+)
+
+// stage brings the body into the log, and returns the size for fsm.Replace. When it returns without an error, all of the
+// file has been read and found to be sound.
+//
+// A small backup goes as bytes, which older releases can read in the log. So a rollback stays possible after its restore.
+func (r *Restorer) stage(ctx context.Context, id string, body io.Reader) (uint64, error) {
+	head, err := io.ReadAll(io.LimitReader(body, smallBody))
+	if err != nil {
+		return 0, err
+	}
+	body = io.MultiReader(bytes.NewReader(head), body)
+	if isSmall(head) {
+		return stageBytes(ctx, r.log, id, body)
+	}
+	older := r.log.TakesLarge(ctx)
+	if older == nil {
+		return stageObjects(ctx, r.log, id, body)
+	}
+	size, err := stageBytes(ctx, r.log, id, body)
+	if errors.Is(err, fsm.ErrStagedTooLarge) {
+		err = fmt.Errorf("%w: %w", ErrTooLarge, older)
+	}
+	return size, err
+}
+
+func isSmall(head []byte) bool {
+	if len(head) == smallBody {
+		return false
+	}
+	contents, _ := fsm.ReadContents(bytes.NewReader(head)) // staging reports the damage
+	var size int64
+	for _, u := range contents.Usage {
+		size += u.Bytes
+	}
+	return size < smallState
+}
+
+// stageBytes stages the body as it is. Every server holds all of it, and decodes it in one step.
+func stageBytes(ctx context.Context, log Log, id string, body io.Reader) (uint64, error) {
+	piece := make([]byte, pieceSize)
+	var size uint64
+	for {
+		n, err := io.ReadFull(body, piece)
+		if n > 0 {
+			if _, err := propose(ctx, log, fsm.Stage{ID: id, Offset: size, Data: piece[:n]}); err != nil {
+				return size, err
+			}
+			size += uint64(n)
+		}
+		switch {
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // ReadFull's: the body ends in this piece
+			return size, nil
+		case err != nil:
+			return size, err
+		}
+	}
+}
+
+// stageObjects stages the objects of the body. Every server decodes each piece as it arrives.
+func stageObjects(ctx context.Context, log Log, id string, body io.Reader) (uint64, error) {
+	count, err := fsm.SplitSnapshot(body, id, pieceSize, func(piece fsm.Stage, resources []string) error {
+		for _, resource := range resources {
+			if err := log.Stores(ctx, resource); err != nil {
+				return err
+			}
+		}
+		_, err := propose(ctx, log, piece)
+		return err
+	})
+	if errors.Is(err, fsm.ErrBadSnapshot) && !errors.Is(err, ErrUnsuitable) {
+		return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	if err == nil {
+		_, err = io.Copy(io.Discard, body) // to the checksum
+	}
+	return count, err
+}
+
+// propose commits one command of a restore. It fails with ErrUnsuitable if the state machine refuses the content.
+func propose(ctx context.Context, log Log, c fsm.Encoder) (fsm.Result, error) {
+	res, err := log.ProposeCommand(ctx, c)
+	switch {
+	case err != nil:
+		return res, err
+	case res.Err == nil, errors.Is(res.Err, fsm.ErrNotStaged):
+		return res, res.Err
+	}
+	return res, fmt.Errorf("%w: %w", ErrUnsuitable, res.Err)
+}
