@@ -19,7 +19,8 @@ func newReset() *cobra.Command {
 		Long: `Take Holt off this machine, with its pods and their volumes.
 
 It lists what goes, and asks. Then it drains the node and leaves the cluster. It refuses if the cluster would lose its
-majority or the last copy of its state. Files that Holt has not made stay. An interrupted reset can be repeated.`,
+majority or the last copy of its state. Files that Holt has not made stay, and so does a copy of the keys of backups,
+unless other servers go on with them. An interrupted reset can be repeated.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.DrainTimeout <= 0 {

@@ -131,7 +131,13 @@ func TestMachineCommands(t *testing.T) {
 	must(t, c.Local.Stop(within(t, 2*bound), "server-1"))
 	secrets.checkBundle(one, "--server-data-dir "+c.Local.DataDir("server-1")+" --log "+c.Local.LogFile("server-1"),
 		"the cluster is left out", "the server does not run", "the server is ready")
-	one.await(true, one.resetCommand(c)+" --force", "may have the last copy")
+	one.await(true, one.resetCommand(c)+" --force", "may have the last copy", "backups need these keys")
+	keys, _ := filepath.Glob(c.Local.DataDir("server-1") + "/keyring-*.json")
+	if len(keys) != 1 {
+		t.Fatalf("the last server has left the keys %v", keys)
+	}
+	must(t, os.Remove(keys[0]))
+	must(t, os.Remove(c.Local.DataDir("server-1")))
 	one.checkNothingLeft(c)
 	_, err = os.Stat(hostPath + "/precious")
 	must(t, err)

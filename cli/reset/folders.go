@@ -23,7 +23,7 @@ var (
 	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "logs/*_*_*", "bin/holt-shim*",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
 		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure", "lock"}
-	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", "keyring.json", "gossip.key",
+	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", keyringFile, "gossip.key",
 		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
 )
 
@@ -98,7 +98,11 @@ func planFolder(p *plan, title, dir string, content []string, claims map[string]
 		return err
 	}
 	for _, name := range found.foreign {
-		p.keep("%s: Holt has not made it", filepath.Join(dir, name))
+		reason := "Holt has not made it"
+		if matches(keptKeysPattern, name) {
+			reason = keptKeysReason
+		}
+		p.keep("%s: %s", filepath.Join(dir, name), reason)
 	}
 	for _, mount := range found.mounts {
 		p.keep("%s: another program has mounted it", mount)

@@ -69,6 +69,11 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 	p.steps = append(p.steps, c.removal...)
 	planStop(&p, m)
 	c.planNodeDeletion(&p)
+	if !c.survives || o.Force { // with --force all servers can be reset at once, each relying on the others
+		if err := planKeys(&p, m.Server); err != nil {
+			return err
+		}
+	}
 	if err := errors.Join(planPods(&p, m.Agent), planNetwork(&p, m), planFolders(&p, m, c.claims)); err != nil {
 		return err
 	}
