@@ -141,7 +141,7 @@ func (s *Store) stage(index uint64, c Stage) Result {
 	next := *s.state.Load()
 	var err error
 	if len(c.Objects) > 0 && !c.Drop {
-		next.staged, err = s.withObjects(&next, c)
+		next.staged, err = withObjects(s, &next, c)
 	} else {
 		next.staged, err = next.staged.with(c)
 	}
@@ -172,7 +172,7 @@ func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced
 		return nil, nil, ErrNotStaged
 	}
 	if now.staged.objects != nil {
-		return s.replacedByObjects(now, index, c)
+		return replacedByObjects(s, now, index, c)
 	}
 	from, err := s.readSnapshot(now.staged.reader())
 	if err != nil {

@@ -141,7 +141,7 @@ func (s *Store) readSnapshot(r io.Reader) (*state, error) {
 		if err := t.load(items, h); err != nil {
 			return nil, err
 		}
-		if t.staged, err = s.loadStaging(h.Staged, items); err != nil {
+		if t.staged, err = loadStaging(s, h.Staged, items); err != nil {
 			return nil, err
 		}
 		t.revision, t.outcomes.forgotten = h.Revision, h.Forgotten

@@ -85,7 +85,7 @@ func decodePiece(piece []byte) (records []snapshotRecord, err error) {
 }
 
 // withObjects returns the staging after c. After an error it returns the staging of now.
-func (s *Store) withObjects(now *state, c Stage) (*staging, error) {
+func withObjects(s *Store, now *state, c Stage) (*staging, error) {
 	var next stagedObjects
 	switch {
 	case c.ID != "" && c.Offset == 0:
@@ -113,7 +113,7 @@ func (s *Store) withObjects(now *state, c Stage) (*staging, error) {
 }
 
 // replacedByObjects returns the state after c. It touches only the objects that c keeps, however large the states are.
-func (s *Store) replacedByObjects(now *state, index uint64, c Replace) (*state, *Replaced, error) {
+func replacedByObjects(s *Store, now *state, index uint64, c Replace) (*state, *Replaced, error) {
 	from := now.staged.objects
 	if now.revision >= from.base {
 		return nil, nil, errOvertaken
@@ -154,7 +154,7 @@ func (c Replace) kept(s *state) iter.Seq[*Object] {
 }
 
 // loadStagedObjects reads the staged objects of a Raft snapshot.
-func (s *Store) loadStagedObjects(h *snapshotStaging, items *itemReader) (*staging, error) {
+func loadStagedObjects(s *Store, h *snapshotStaging, items *itemReader) (*staging, error) {
 	t := emptyState().txn(s.schema, s.cache, 0)
 	if err := t.loadObjects(items, h.Objects); err != nil {
 		return nil, err

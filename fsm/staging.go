@@ -128,12 +128,12 @@ func (s *staging) encode(item func(any) error) error {
 }
 
 // loadStaging is the inverse of encode.
-func (s *Store) loadStaging(h *snapshotStaging, items *itemReader) (*staging, error) {
+func loadStaging(s *Store, h *snapshotStaging, items *itemReader) (*staging, error) {
 	switch {
 	case h == nil:
 		return nil, nil
 	case h.Base != 0:
-		return s.loadStagedObjects(h, items)
+		return loadStagedObjects(s, h, items)
 	}
 	staged := newStaging(h.ID)
 	for range h.Pieces {

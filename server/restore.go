@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -20,6 +21,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/memory"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/backup"
@@ -51,15 +53,15 @@ type Restored struct {
 //
 // After a crash the folder has no state: Run refuses it, and Restore can be repeated.
 func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring) (Restored, error) {
-	c.fillForRestore()
-	if err := c.checkEmpty(); err != nil { // checked before the lock, which would create a file in a foreign folder
+	fillForRestore(&c)
+	if err := checkEmpty(&c); err != nil { // checked before the lock, which would create a file in a foreign folder
 		return Restored{}, err
 	}
 	f, err := backup.Open(file)
 	if err != nil {
 		return Restored{}, err
 	}
-	if err := c.SetRangesOf(f.Header); err != nil {
+	if err := SetRangesOf(&c, f.Header); err != nil {
 		return Restored{}, err
 	}
 	if err := c.validate(); err != nil {
@@ -70,9 +72,14 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 		return Restored{}, err
 	}
 	defer release()
-	if err := c.checkEmpty(); err != nil {
+	if err := checkEmpty(&c); err != nil {
 		return Restored{}, err
 	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() { memory.New().Run(ctx) }) // as in a server, so that the state fits the same machine
 	r := restore{cfg: &c, kinds: kinds.Builtin()}
 	if err := r.load(ctx, f, keys); err != nil {
 		return Restored{}, err
@@ -89,7 +96,7 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 }
 
 // SetRangesOf sets the address ranges to those of a backup's cluster.
-func (c *Config) SetRangesOf(h backup.Header) error {
+func SetRangesOf(c *Config, h backup.Header) error {
 	pods, secondaryPods, _ := strings.Cut(h.ClusterCIDR, ",")
 	services, secondaryServices, _ := strings.Cut(h.ServiceCIDR, ",")
 	if err := errors.Join(c.ClusterCIDR.UnmarshalText([]byte(pods)), c.SecondaryClusterCIDR.UnmarshalText([]byte(secondaryPods)),
@@ -100,15 +107,15 @@ func (c *Config) SetRangesOf(h backup.Header) error {
 }
 
 // fillForRestore sets what validate asks for and a restore does not use.
-func (c *Config) fillForRestore() {
+func fillForRestore(c *Config) {
 	c.GossipPort, c.MinVoters = 1, DefaultMinVoters
 	c.HeartbeatTimeout, c.ElectionTimeout = DefaultHeartbeatTimeout, DefaultElectionTimeout
 }
 
 // checkEmpty fails if the folder holds state or the credentials of a node, unless an unfinished restore wrote them.
-func (c *Config) checkEmpty() error {
+func checkEmpty(c *Config) error {
 	names := []string{raftDir, identityDir}
-	if c.checkRestoreFinished() != nil {
+	if checkRestoreFinished(c) != nil {
 		names = names[:1]
 	}
 	for _, name := range names {
@@ -123,7 +130,7 @@ func (c *Config) checkEmpty() error {
 }
 
 // checkRestoreFinished keeps a server from beginning an empty cluster where a restore was interrupted.
-func (c *Config) checkRestoreFinished() error {
+func checkRestoreFinished(c *Config) error {
 	if _, err := os.Lstat(c.path(unfinishedRaftDir)); err == nil {
 		return fmt.Errorf("the restore into %s was interrupted: run holt server restore again", c.DataDir)
 	}

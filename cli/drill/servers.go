@@ -28,7 +28,7 @@ const raftTimeout = 2 * time.Second
 func startServers(ctx context.Context, h backup.Header, n int) (clients []*client.Client, err error) {
 	c := server.Config{NoControllers: true, NoSites: true, Bind: netip.MustParseAddr("127.0.1.0"), Port: server.DefaultPort,
 		GossipPort: gossip.DefaultPort, HeartbeatTimeout: raftTimeout, ElectionTimeout: raftTimeout, MinVoters: 1, Log: slog.New(slog.DiscardHandler)}
-	if err := c.SetRangesOf(h); err != nil {
+	if err := server.SetRangesOf(&c, h); err != nil {
 		return nil, err
 	}
 	if c.ServiceCIDR.Addr().Is6() {

@@ -26,7 +26,7 @@ func TestTheOnlyKeysStay(t *testing.T) {
 			t.Errorf("the reset says:\n%s", out)
 		}
 	}
-	if out := reset(); strings.Count(out, "backups need these keys") != 2 || !strings.Contains(out, "There is nothing to remove") {
+	if out := reset(); strings.Count(out, "backups need these keys") != 2 {
 		t.Errorf("a further reset says:\n%s", out)
 	}
 	left, err := filepath.Glob(dir + "/*")

@@ -47,7 +47,10 @@ func Seed(cfg Config, view fsm.View) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := (snapshot{view: view}).Persist(sink); err != nil {
+	if _, err := view.WriteTo(sink); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	if err := sink.Close(); err != nil {
 		return err
 	}
 	return cut(storage.Log, view.Index())
