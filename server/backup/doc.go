@@ -1,5 +1,5 @@
 // Package backup writes the cluster's state to files and brings it back: on demand (holt snapshot), on a schedule, and
-// into a running cluster.
+// into a running cluster or an empty store.
 //
 //	magic, version | header length 4 | header (JSON) | frames of the body | 0 | SHA-256 of all before
 //	body: the state machine's own snapshot, sealed with the cluster's key ring or plain
@@ -9,6 +9,8 @@
 //
 //	save:     Linearize -> view -> file, streamed; writes go on meanwhile
 //	restore:  file, checked as it is read -> pieces -> the log (fsm.Stage) -> all there and sound -> fsm.Replace
+//
+// A large backup is staged as objects, which the servers decode as they come. So no server holds the file.
 //
 // A restore replaces all objects except the running cluster's identity (see NewRestorer). The replacement is one log
 // entry, so after a failure all servers have the old state or all have the new one.
