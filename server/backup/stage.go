@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/holt-project/holt/fsm"
 )
@@ -17,6 +18,8 @@ const (
 	// about a second.
 	smallBody  = 8 << 20
 	smallState = 32 << 20
+	// slowPiece is how long a piece may take before the restore slows down. It is a quarter of the default heartbeat timeout.
+	slowPiece = 100 * time.Millisecond
 )
 
 // stage brings the body into the log, and returns the size for fsm.Replace. When it returns without an error, all of the
@@ -28,19 +31,35 @@ func (r *Restorer) stage(ctx context.Context, id string, body io.Reader) (uint64
 	if err != nil {
 		return 0, err
 	}
-	body = io.MultiReader(bytes.NewReader(head), body)
+	body, log := io.MultiReader(bytes.NewReader(head), body), pacedLog{r.log}
 	if isSmall(head) {
-		return stageBytes(ctx, r.log, id, body)
+		return stageBytes(ctx, log, id, body)
 	}
 	older := r.log.TakesLarge(ctx)
 	if older == nil {
-		return stageObjects(ctx, r.log, id, body)
+		return stageObjects(ctx, log, id, body)
 	}
-	size, err := stageBytes(ctx, r.log, id, body)
+	size, err := stageBytes(ctx, log, id, body)
 	if errors.Is(err, fsm.ErrStagedTooLarge) {
 		err = fmt.Errorf("%w: %w", ErrTooLarge, older)
 	}
 	return size, err
+}
+
+// pacedLog rests after a slow piece for as long as the piece took. Heartbeats share the processors, disks and links with the
+// pieces, and need their turn on a slow machine.
+type pacedLog struct{ Log }
+
+func (l pacedLog) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error) {
+	began := time.Now()
+	res, err := l.Log.ProposeCommand(ctx, c)
+	if took := time.Since(began); err == nil && took > slowPiece {
+		select {
+		case <-time.After(took):
+		case <-ctx.Done(): // the next command fails
+		}
+	}
+	return res, err
 }
 
 func isSmall(head []byte) bool {
