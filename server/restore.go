@@ -51,7 +51,7 @@ type Restored struct {
 // tokens and address ranges. keys open the backup, and become the server's keys. Of c it needs Name, Bind, Port, DataDir,
 // Keyring and Log.
 //
-// After a crash the folder has no state: Run refuses it, and Restore can be repeated.
+// After a crash the folder has no state, and Restore can be repeated. Run refuses a folder that is half written.
 func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring) (Restored, error) {
 	fillForRestore(&c)
 	if err := checkEmpty(&c); err != nil { // checked before the lock, which would create a file in a foreign folder
