@@ -88,7 +88,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	f.IntVar(&c.MinVoters, "min-voters", server.DefaultMinVoters,
 		"how many live voters must remain when the leader removes a dead one")
 	f.Int64Var(&c.UnreachableSeconds, "unreachable-seconds", server.DefaultUnreachableSeconds,
-		"how long pods with a controller stay on a lost node by default; other pods stay for 300 s")
+		"how long replicas that can run elsewhere stay on a lost node by default; other pods stay for 300 s")
 	f.DurationVar(&c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval, "time between snapshots of the state on this server's disk; 0 for none")
 	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "how many of these snapshots are kept")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "folder of these snapshots (default: snapshots in data-dir)")

@@ -42,7 +42,7 @@ interruption. If the disk of a server has survived, holt server recover loses le
 			if c.Name, _, err = n.resolve(); err != nil {
 				return err
 			}
-			if c.Bind, _, err = n.addresses("--bind", netip.Addr{}); err != nil {
+			if c.Bind, _, err = n.addresses("--bind", c.DataDir, netip.Addr{}); err != nil {
 				return err
 			}
 			c.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))

@@ -112,6 +112,9 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer release()
+	if err := checkRestoreFinished(&cfg); err != nil {
+		return err
+	}
 	creds, err := cfg.load(ctx)
 	if err != nil {
 		return err

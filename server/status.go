@@ -42,6 +42,7 @@ func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b back
 	out.Problems = slices.Concat[[]overview.OwnProblem](
 		// Each line is one source of problems. A source must answer at once.
 		vip.problems(cfg.VirtualIP),
+		b.problems(st.Leader == st.Name),
 	)
 	return out
 }

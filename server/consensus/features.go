@@ -13,7 +13,7 @@ type Feature string
 const FencingWitnesses Feature = "fencing-witnesses"
 
 // features are the features of this build.
-var features = []Feature{FencingWitnesses}
+var features = []Feature{FencingWitnesses, ObjectStaging}
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {
