@@ -20,6 +20,7 @@ type Schema struct {
 	resources map[string]Resource
 	shared    map[string]IndexFunc
 	maxState  int64
+	essential Essential // may be nil
 }
 
 // MaxState is the bound of a schema's state that is not given another: about 2 GiB of encoded objects.

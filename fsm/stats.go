@@ -6,6 +6,8 @@ type Stats struct {
 	// Objects is their number, ObjectBytes an estimate of what they take.
 	Objects     int
 	ObjectBytes int64
+	// LimitBytes bounds ObjectBytes for ordinary writes.
+	LimitBytes int64
 	// Events are those kept for watchers, EventBytes what only they keep in memory.
 	Events     int
 	EventBytes int64
@@ -17,7 +19,7 @@ type Stats struct {
 // Stats counts what the store holds. It takes the store's locks for as long as it takes to read a few numbers.
 func (s *Store) Stats() Stats {
 	v := s.state.Load()
-	st := Stats{Revision: v.revision, Index: v.index, Objects: v.objects.Len(), ObjectBytes: v.size}
+	st := Stats{Revision: v.revision, Index: v.index, Objects: v.objects.Len(), ObjectBytes: v.size, LimitBytes: s.schema.ordinaryLimit()}
 	st.Encodings, st.EncodingBytes = s.cache.stats()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -26,6 +28,12 @@ func (s *Store) Stats() Stats {
 		st.Events += len(l.events)
 	}
 	return st
+}
+
+// EncodedBytes estimates the view's snapshot before compression. The estimate leaves out a restore that is being staged,
+// and complete is false then.
+func (v View) EncodedBytes() (n int64, complete bool) {
+	return v.s.size / footprintFactor, v.s.staged == nil
 }
 
 func (c *encodingCache) stats() (count int, bytes int64) {

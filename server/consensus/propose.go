@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -14,7 +15,7 @@ import (
 )
 
 // Propose has ops applied on all servers, in order and in one entry, and returns one result for each. A failed
-// precondition or ErrUnsupportedResource fails only its own op. Only the leader can do it.
+// precondition, fsm.ErrFull or ErrUnsupportedResource fails only its own op. Only the leader can do it.
 //
 // The caller must not change ops until Propose returns. See doc.go for what each error promises.
 func (s *Server) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
@@ -26,6 +27,9 @@ func (s *Server) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error
 func (s *Server) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error) {
 	return s.proposer.command(ctx, c)
 }
+
+// StoreStats tells how full the local store is.
+func (s *Server) StoreStats() fsm.Stats { return s.store.Stats() }
 
 // proposer turns proposals into entries of the log, and their results into answers.
 type proposer struct {
@@ -50,13 +54,19 @@ func (p *proposer) propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, err
 		return nil, p.leadership.notLeader()
 	}
 	ops = slices.Clone(ops) // the entry may be encoded after the caller has given up
-	if refused := p.gate.check(ctx, ops); len(refused) > 0 {
+	refused := p.gate.store.Refuses(ops)
+	if unknown := p.gate.check(ctx, ops); refused == nil {
+		refused = unknown
+	} else {
+		maps.Copy(refused, unknown)
+	}
+	if len(refused) > 0 {
 		return p.submitRest(ctx, ops, refused)
 	}
 	return p.submit(ctx, ops)
 }
 
-// submitRest submits the ops that the gate has not refused, and returns the results of all ops.
+// submitRest submits the ops that are not refused, and returns the results of all ops.
 func (p *proposer) submitRest(ctx context.Context, ops []fsm.Op, refused map[int]error) (results []fsm.Result, err error) {
 	var rest []fsm.Op
 	for i, op := range ops {

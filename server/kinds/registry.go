@@ -161,7 +161,7 @@ func (r *Registry) Schema() *fsm.Schema {
 		resources[i] = fsm.Resource{Name: k.StoredAs(), Decode: k.Decode, Indexes: k.Indexes}
 	}
 	resources = append(resources, fsm.Resource{Name: CustomObjects, Decode: decodeCustom})
-	return fsm.NewSchema(map[string]fsm.IndexFunc{ByOwner: owners, ByOwnerKind: ownerKinds}, resources...)
+	return fsm.NewSchema(map[string]fsm.IndexFunc{ByOwner: owners, ByOwnerKind: ownerKinds}, resources...).Reserving(essential)
 }
 
 func owners(v fsm.Value) []string {

@@ -46,6 +46,7 @@ var (
 	fsmRevision  = desc("holt_fsm_revision", "Number of the last change: the newest resourceVersion.")
 	fsmObjects   = desc("holt_fsm_objects", "Objects of all kinds.")
 	fsmBytes     = desc("holt_fsm_object_bytes", "Estimate of what all objects take in memory.")
+	fsmLimit     = desc("holt_fsm_object_limit_bytes", "Value of holt_fsm_object_bytes at which ordinary writes are refused.")
 	fsmEvents    = desc("holt_fsm_events", "Changes that are kept for watches.")
 	fsmEventSize = desc("holt_fsm_event_bytes", "What only these changes keep in memory.")
 	fsmCached    = desc("holt_fsm_encodings", "Objects whose JSON is cached.")
@@ -57,7 +58,7 @@ var (
 // Describe is prometheus.Collector's.
 func (s *State) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{raftTerm, raftCommit, raftApplied, raftLeader, raftVoter, raftHas, fsmRevision, fsmObjects,
-		fsmBytes, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf} {
+		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf} {
 		to <- d
 	}
 }
@@ -78,6 +79,7 @@ func (s *State) Collect(to chan<- prometheus.Metric) {
 	gauge(fsmRevision, float64(st.Revision))
 	gauge(fsmObjects, float64(st.Objects))
 	gauge(fsmBytes, float64(st.ObjectBytes))
+	gauge(fsmLimit, float64(st.LimitBytes))
 	gauge(fsmEvents, float64(st.Events))
 	gauge(fsmEventSize, float64(st.EventBytes))
 	gauge(fsmCached, float64(st.Encodings))
