@@ -9,6 +9,7 @@
 //   - Data that cannot be read back is ErrDamaged and is never skipped. The leader adds a checksum to each command
 //     (Entry), because bbolt does not checksum data. checkPages reads the whole log file before bbolt opens it.
 //     Snapshots have a checksum over their metadata.
+//   - Shrink replaces the log's file by a complete, synced copy. A crash or a failure at any moment loses no write.
 //   - With Sealed, no object is on the disk in plain text. Each entry and snapshot is bound to its index, term and
 //     cluster, so it cannot be changed or moved. Only terms, votes, and the members' names and addresses are readable.
 //   - Each entry and snapshot names the key that encrypts it. After a rotation, Reseal rewrites older data in small

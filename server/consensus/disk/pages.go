@@ -32,7 +32,9 @@ const (
 //
 // A meta page is smaller than a disk's sector, so a write that was interrupted leaves it whole, old or new. bbolt packs
 // pages without gaps, so a page of which some elements are hidden shows that.
-func checkPages(path string) error {
+//
+// It adds the keys of the stable store to stableKeys.
+func checkPages(path string, stableKeys map[string]bool) error {
 	if info, err := os.Stat(path); err == nil && info.Size() < int64(2*os.Getpagesize()) { // bbolt has no error to tell it by
 		return fmt.Errorf("%w: %s ends before its second page", ErrDamaged, path)
 	}
@@ -51,7 +53,16 @@ func checkPages(path string) error {
 	if err := p.check(); err != nil {
 		return fmt.Errorf("%w: %s: %v", ErrDamaged, path, err)
 	}
-	return nil
+	return db.View(func(tx *bbolt.Tx) error {
+		stable := tx.Bucket([]byte("conf")) // raft-boltdb's name
+		if stable == nil {
+			return nil
+		}
+		return stable.ForEach(func(key, _ []byte) error {
+			stableKeys[string(key)] = true
+			return nil
+		})
+	})
 }
 
 type pages struct {

@@ -23,7 +23,22 @@ type snapshots struct {
 
 func openSnapshots(dir string, log hclog.Logger) (*snapshots, error) {
 	store, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, log)
-	return &snapshots{store, filepath.Join(dir, "snapshots")}, err // the library's name for it
+	if err != nil {
+		return nil, err
+	}
+	s := &snapshots{store, filepath.Join(dir, "snapshots")} // the library's name for it
+	return s, s.removeUnfinished()
+}
+
+// removeUnfinished removes the snapshots that an earlier process was writing when it ended. The library keeps them.
+func (s *snapshots) removeUnfinished() error {
+	entries, err := os.ReadDir(s.dir)
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) == ".tmp" {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, e.Name())))
+		}
+	}
+	return err
 }
 
 func (s *snapshots) meta(id string) string { return filepath.Join(s.dir, id, "meta.json") }

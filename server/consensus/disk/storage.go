@@ -1,8 +1,10 @@
 package disk
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -11,6 +13,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/holt-project/holt/internal/datadir"
 )
 
 const (
@@ -32,6 +36,9 @@ type Storage struct {
 	Log       raft.LogStore
 	Stable    raft.StableStore
 	Snapshots raft.SnapshotStore
+	// Shrink gives the free space of the log back to the disk, if that is worthwhile. A failure loses nothing. One call may
+	// run at a time, beside raft. It may be nil.
+	Shrink func(context.Context) error
 	// Close releases what the stores hold.
 	Close func() error
 }
@@ -39,29 +46,33 @@ type Storage struct {
 // OpenFiles opens the storage in dir, which exists. It fails with ErrInUse or ErrDamaged.
 func OpenFiles(dir string, log hclog.Logger) (_ Storage, err error) {
 	defer RecoverDamage(&err) // bbolt panics on some damaged files
-	bolt, err := openBolt(dir, filepath.Join(dir, "raft.db"))
+	file, err := openLogFile(dir, filepath.Join(dir, "raft.db"))
 	if err != nil {
 		return Storage{}, err
 	}
 	snapshots, err := openSnapshots(dir, log)
 	if err != nil {
-		return Storage{}, errors.Join(err, bolt.Close())
+		return Storage{}, errors.Join(err, file.close())
 	}
-	return Storage{Log: bolt, Stable: bolt, Snapshots: snapshots, Close: bolt.Close}, nil
+	return Storage{Log: file, Stable: file, Snapshots: snapshots, Shrink: file.shrink, Close: file.close}, nil
 }
 
-func openBolt(dir, path string) (*raftboltdb.BoltStore, error) {
+func newBolt(path string) (*raftboltdb.BoltStore, error) {
+	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{
+		Timeout:        lockWait,
+		NoFreelistSync: true, // else the file's whole free list is written on every commit
+		FreelistType:   bbolt.FreelistMapType,
+	}})
+}
+
+func openLogFile(dir, path string) (*logFile, error) {
+	file := &logFile{path: path, keys: map[string]bool{}}
 	fresh, err := isNew(dir, path)
 	if err == nil && !fresh {
-		err = checkPages(path)
+		err = checkPages(path, file.keys)
 	}
-	var bolt *raftboltdb.BoltStore
 	if err == nil {
-		bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{
-			Timeout:        lockWait,
-			NoFreelistSync: true, // else the file's whole free list is written on every commit
-			FreelistType:   bbolt.FreelistMapType,
-		}})
+		file.bolt, err = newBolt(path)
 	}
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
@@ -72,7 +83,11 @@ func openBolt(dir, path string) (*raftboltdb.BoltStore, error) {
 	case err != nil:
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	return bolt, nil
+	// An earlier process may have ended in a shrink: before the rename, or before the rename was synced.
+	if err := errors.Join(os.RemoveAll(path+copySuffix), datadir.Sync(dir)); err != nil {
+		return nil, errors.Join(err, file.close())
+	}
+	return file, nil
 }
 
 // RecoverDamage turns a panic over unreadable data into ErrDamaged. It is deferred.
