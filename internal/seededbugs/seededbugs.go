@@ -29,6 +29,10 @@ const (
 	StrangersRefused
 	OldLogKept
 	LibraryAlone
+	LostPartCounted
+	SnapshotByCountOnly
+	CutBeyondSnapshot
+	LogCutBehindTransfer
 
 	// In server/consensus/disk, and in the disks of the simulator.
 	VoteNotPersisted
@@ -64,6 +68,10 @@ var All = []struct {
 	{StrangersRefused, "strangers-refused", "the library alone: no vote for a server that a lost configuration lacks", true},
 	{OldLogKept, "old-log-kept", "the library alone: an old log stays behind a snapshot (hashicorp/raft#697)", false},
 	{LibraryAlone, "library-alone", "the five before, all at once", false},
+	{LostPartCounted, "lost-part-counted", "a message counts as delivered although only its first part was sent", false},
+	{SnapshotByCountOnly, "snapshot-by-count-only", "the bytes of the log cause no snapshot", false},
+	{CutBeyondSnapshot, "cut-beyond-snapshot", "the log is cut by its bytes, whether a snapshot holds the entries or not", false},
+	{LogCutBehindTransfer, "log-cut-behind-transfer", "the log is cut behind a snapshot that is still on its way", false},
 	{VoteNotPersisted, "vote-not-persisted", "a vote is not written", false},
 	{AckBeforeSync, "ack-before-sync", "an entry is acknowledged before it is synced", false},
 	{TruncationNotSynced, "truncation-not-synced", "a cut of the log's end is not synced", false},

@@ -15,6 +15,7 @@
 //     Config.Fatal, and its folder is not opened again.
 //   - A log that cannot be written or read ends the process through Config.Fatal.
 //   - Every wait has a deadline: the caller's, or Timing.Request. The library's futures may never complete.
+//   - The log, its cache and the messages are bounded in bytes: see Bytes. Only entries that a snapshot holds are cut.
 //   - Votes and acknowledgements come only from the disk that the configuration names: see serverID.
 //   - Servers of different lineages exchange no votes, entries or indexes.
 //   - Every member knows every resource in the state and in the log: see kindGate.
@@ -29,6 +30,7 @@
 //
 //	lifetime               owns the goroutines and bounds the waits
 //	engine                 the library, its storage and its network
+//	compactor              takes snapshots by bytes, cuts the log, and shrinks its file
 //	leadership             names the leader; runs Lead
 //	peers                  asks other servers
 //	membership             adds and removes servers; promoter and autopilot drive it

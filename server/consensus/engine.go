@@ -1,8 +1,10 @@
 package consensus
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -17,6 +19,10 @@ type engine struct {
 	mux     *mux
 	trans   *transport
 	raft    *raft.Raft
+
+	startup    startup
+	compactor  *compactor
+	compacting sync.WaitGroup // not part of the lifetime: a snapshot may wait until raft shuts down
 }
 
 // protect wraps the storage in the write watchdog and the encryption.
@@ -29,6 +35,23 @@ func (e *engine) protect(onSlow func()) {
 		e.sealed = disk.Seal(e.storage, e.cfg.Keys, e.cfg.Cluster)
 		e.storage = e.sealed.Storage
 	}
+}
+
+// verify reads the whole log, and returns it with the sizes of its entries.
+func (e *engine) verify() (*sizedLog, error) {
+	logs := &sizedLog{LogStore: e.storage.Log}
+	first, _ := logs.FirstIndex() // Verify reports a failure
+	last, _ := logs.LastIndex()
+	now := &step{does: "verifies the log", unit: "entries", total: last + 1 - first}
+	defer e.startup.begin(now)()
+	return logs, disk.Verify(verifiedLog{logs, now})
+}
+
+// compact runs the compactor until ctx ends.
+func (e *engine) compact(ctx context.Context, m *machine, logs *sizedLog) {
+	e.compactor = &compactor{cfg: e.cfg, store: m.store, storage: e.storage, log: logs, trans: e.trans, raft: e.raft,
+		grown: m.growth.grown, found: e.raft.LastIndex()}
+	e.compacting.Go(func() { e.compactor.loop(ctx) })
 }
 
 func (e *engine) start(self *serverID, conf *raft.Config, machine raft.FSM, logs raft.LogStore, existing bool) (err error) {
@@ -44,6 +67,7 @@ func (e *engine) start(self *serverID, conf *raft.Config, machine raft.FSM, logs
 			return fmt.Errorf("bootstrap: %w", err)
 		}
 	}
+	defer e.startup.begin(&step{does: "looks for the members in the log"})()
 	e.raft, err = raft.NewRaft(conf, machine, logs, stable, snapshots, e.trans)
 	if err == nil {
 		e.trans.in.running(e.raft)
@@ -78,6 +102,7 @@ func (e *engine) close() error {
 	if e.trans != nil {
 		errs = append(errs, e.trans.Close())
 	}
+	e.compacting.Wait()
 	if e.storage.Close != nil {
 		errs = append(errs, e.storage.Close())
 	}

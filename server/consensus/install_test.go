@@ -70,7 +70,7 @@ func follow(t *testing.T, store *raft.InmemStore, shim bool) *follower {
 	address, inner := raft.NewInmemTransport("")
 	var trans libraryTransport = inner
 	if shim {
-		trans = newTransport(inner, store)
+		trans = newTransport(inner, store, maxEntry)
 	}
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()

@@ -56,6 +56,7 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 		if s.due(fmt.Sprint(msg, args[1])) {
 			to = slog.LevelWarn
 		}
+	case msg == "found temporary snapshot": // it is being written: package disk removes older ones
 	case level >= hclog.Error:
 		to = slog.LevelError
 	case level == hclog.Warn:

@@ -129,7 +129,7 @@ func (m *mux) readProtocol(conn net.Conn) byte {
 func (m *mux) Accept() (net.Conn, error) {
 	select {
 	case conn := <-m.raft:
-		return conn, nil
+		return &receivingConn{Conn: conn}, nil
 	case <-m.stop:
 		return nil, net.ErrClosed
 	}
@@ -146,7 +146,11 @@ func (m *mux) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn,
 	if err != nil {
 		return nil, err
 	}
-	return m.dial(host, append([]byte{protocolRaft}, hello...), timeout)
+	conn, err := m.dial(host, append([]byte{protocolRaft}, hello...), timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &sendingConn{Conn: conn}, nil
 }
 
 // dial opens a connection that begins with first.

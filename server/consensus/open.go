@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"time"
@@ -14,19 +15,15 @@ import (
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
-const (
-	// messageTimeout bounds one message to another server and its answer.
-	messageTimeout = 5 * time.Second
-	// logCache is how many of the latest entries stay in memory, for followers that are just behind. One can be as large
-	// as maxEntry.
-	logCache = 64
-)
+// messageTimeout bounds one small message to another server and its answer. sendingConn gives a large message more time.
+const messageTimeout = 5 * time.Second
 
 // Open starts the server in cfg.DataDir on store, which must be empty. It fails with ErrInUse, ErrForeign,
 // ErrDamaged or ErrMissingKey.
 func Open(cfg Config, store *fsm.Store) (*Server, error) {
 	cfg = cfg.withDefaults()
 	s := &Server{cfg: cfg, store: store, engine: engine{cfg: cfg}, life: newLifetime(cfg.Timing.Request)}
+	s.life.spawn(func() { s.logProgress(cfg.Log) })
 	if err := s.open(); err != nil {
 		return nil, fmt.Errorf("open %s: %w", cfg.DataDir, errors.Join(err, s.stop()))
 	}
@@ -46,7 +43,9 @@ func (s *Server) open() error {
 	}
 	var err error
 	log := newHCLog(s.cfg.Log)
-	if s.engine.storage, err = s.cfg.Storage(s.cfg.DataDir, log); err != nil {
+	end := s.engine.startup.begin(&step{does: "checks the file of the log"})
+	s.engine.storage, err = s.cfg.Storage(s.cfg.DataDir, log)
+	if end(); err != nil {
 		return err
 	}
 	if err := claim(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {
@@ -59,17 +58,14 @@ func (s *Server) open() error {
 	if err := mendStart(s.engine.storage.Log, s.engine.storage.Snapshots); err != nil {
 		return err
 	}
-	if err := disk.Verify(s.engine.storage.Log); err != nil {
-		return err
-	}
-	return s.openRaft(log)
-}
-
-func (s *Server) openRaft(log hclog.Logger) error {
-	logs, err := raft.NewLogCache(logCache, s.engine.storage.Log)
+	logs, err := s.engine.verify()
 	if err != nil {
 		return err
 	}
+	return s.openRaft(logs, log)
+}
+
+func (s *Server) openRaft(logs *sizedLog, log hclog.Logger) error {
 	existing, err := hasState(s.engine.storage)
 	if err != nil {
 		return err
@@ -77,7 +73,8 @@ func (s *Server) openRaft(log hclog.Logger) error {
 	if s.self, err = loadServerID(s.cfg.Name, s.engine.storage.Stable, existing); err != nil {
 		return err
 	}
-	machine := &machine{store: s.store, fatal: s.cfg.Fatal, stop: s.life.ctx.Done(), digests: &digests{}}
+	machine := &machine{store: s.store, fatal: s.cfg.Fatal, stop: s.life.ctx.Done(), digests: &digests{},
+		closing: s.life.ctx, startup: &s.engine.startup, growth: newGrowth(s.cfg.Bytes.Snapshot / 4)}
 	var questions *answerer
 	ready := make(chan struct{}) // questions wait until raft runs
 	answer := func(c net.Conn) {
@@ -91,11 +88,12 @@ func (s *Server) openRaft(log hclog.Logger) error {
 	s.engine.trans = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: s.engine.mux, MaxPool: connPool, Timeout: messageTimeout, Logger: log,
 		MaxRPCsInFlight: 1, // no pipeline: see DESIGN.md
-	}), logs)
+	}), logs, s.cfg.Bytes.Message)
 	if err := s.engine.start(s.self, s.cfg.raft(s.self.id, log), machine, logs, existing); err != nil {
 		return err
 	}
 	machine.running.Store(true)
+	s.engine.compact(s.life.ctx, machine, logs)
 	questions = s.assemble(logs)
 	s.assembled.Store(true)
 	s.auditor = &auditor{cfg: s.cfg, life: s.life, members: s.members, store: s.store, digests: machine.digests}
@@ -136,8 +134,8 @@ func (c Config) raft(id raft.ServerID, log hclog.Logger) *raft.Config {
 	conf.CommitTimeout = c.Timing.Commit
 	conf.SnapshotThreshold = c.SnapshotThreshold
 	conf.SnapshotInterval = c.SnapshotInterval
-	conf.TrailingLogs = c.SnapshotTrailing
-	conf.ShutdownOnRemove = false // a removed server says so; it does not vanish
+	conf.TrailingLogs = math.MaxUint64 // the compactor cuts the log
+	conf.ShutdownOnRemove = false      // a removed server says so; it does not vanish
 	conf.NoLegacyTelemetry = true
 	conf.Logger = log
 	return conf

@@ -10,8 +10,7 @@ import (
 const (
 	// MaxProposal bounds the size of one proposal, in bytes.
 	MaxProposal = 4 << 20
-	// maxEntry bounds the size of an entry of several proposals: a slow follower gets entries one by one, and
-	// must get each within messageTimeout.
+	// maxEntry bounds the size of an entry of several proposals.
 	maxEntry = 1 << 20
 	// maxOps bounds the number of ops of an entry, and so the time that applying it takes.
 	maxOps = 4096

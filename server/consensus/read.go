@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -39,6 +40,7 @@ type reads struct {
 	store      *fsm.Store
 	entries    commandIndex
 	confirm    *shared[confirmation] // asked as the leader
+	caughtUp   atomic.Bool           // linearize has succeeded once
 }
 
 func newReads(members *membership, store *fsm.Store, logs raft.LogStore) *reads {
@@ -60,6 +62,7 @@ func (r *reads) linearize(ctx context.Context) error {
 			err = r.store.WaitApplied(ctx, index)
 		}
 		if err == nil {
+			r.caughtUp.Store(true)
 			return nil
 		}
 		if !sleep(ctx, changed, retryPause) {

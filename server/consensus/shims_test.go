@@ -55,7 +55,7 @@ func followTwoLeaders(t *testing.T, shim bool) string {
 	address, inner := raft.NewInmemTransport("")
 	var trans libraryTransport = inner
 	if shim {
-		trans = newTransport(inner, store)
+		trans = newTransport(inner, store, maxEntry)
 	}
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
@@ -105,7 +105,7 @@ func followTwoLeaders(t *testing.T, shim bool) string {
 // TestHeartbeatsTakeTheOrderlyWay fails if transport passes SetHeartbeatHandler on.
 func TestHeartbeatsTakeTheOrderlyWay(t *testing.T) {
 	mine, theirs := pipeTransports(t)
-	trans := newTransport(mine, raft.NewInmemStore())
+	trans := newTransport(mine, raft.NewInmemStore(), maxEntry)
 	t.Cleanup(func() {
 		if err := trans.Close(); err != nil {
 			t.Error(err)
@@ -177,7 +177,7 @@ func TestEntriesWaitForAServerThatIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, inner := raft.NewInmemTransport("")
 		peer := &deadPeer{inner, make(chan struct{}), make(chan struct{}, 2)}
-		trans := newTransport(peer, raft.NewInmemStore())
+		trans := newTransport(peer, raft.NewInmemStore(), maxEntry)
 		done, resp := make(chan error), &raft.AppendEntriesResponse{}
 		entries := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1}}}
 		heartbeat := func() error {

@@ -18,11 +18,14 @@ import (
 type transport struct {
 	inner libraryTransport
 	in    *incoming
+	limit int64 // of a message of several entries, in bytes
 	stop  chan struct{}
 	once  sync.Once
 
 	mu     sync.Mutex
 	pulses map[raft.ServerID]*pulse // guarded by mu
+	// transfers are the snapshots on their way; guarded by mu.
+	transfers map[*raft.InstallSnapshotRequest]bool
 }
 
 // libraryTransport is what raft.NetworkTransport does for us.
@@ -32,8 +35,9 @@ type libraryTransport interface {
 	raft.WithClose
 }
 
-func newTransport(inner libraryTransport, logs raft.LogStore) *transport {
-	t := &transport{inner: inner, stop: make(chan struct{}), pulses: map[raft.ServerID]*pulse{}}
+func newTransport(inner libraryTransport, logs raft.LogStore, limit int64) *transport {
+	t := &transport{inner: inner, limit: limit, stop: make(chan struct{}), pulses: map[raft.ServerID]*pulse{},
+		transfers: map[*raft.InstallSnapshotRequest]bool{}}
 	t.in = newIncoming(inner.Consumer(), logs, t.stop)
 	return t
 }
@@ -60,33 +64,55 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 // outage bounds how long entries wait for a server that does not answer heartbeats.
 const outage = time.Minute
 
-// AppendEntries implements raft.Transport. Entries that cannot be delivered wait until the server answers heartbeats
-// again, and are sent once more. If the library saw each failure, it would back off for up to 10 seconds, and a
-// server that is back would have to wait as long for what it missed.
+// AppendEntries implements raft.Transport. It may shorten args.Entries to the delivered ones.
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	to = destination(id, to)
 	pulse := t.pulse(id)
-	next := pulse.beats.wait()
-	err := t.inner.AppendEntries(id, to, args, resp)
-	if err == nil {
-		pulse.last.Store(time.Now().UnixNano())
-	}
-	switch heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; {
-	case heartbeat && err == nil:
-		pulse.beats.raise()
-		return nil
-	case heartbeat || err == nil:
+	send := func(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+		err := t.inner.AppendEntries(id, to, args, resp)
+		if err == nil {
+			pulse.last.Store(time.Now().UnixNano())
+		}
 		return err
+	}
+	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; heartbeat {
+		err := send(args, resp)
+		if err == nil {
+			pulse.beats.raise()
+		}
+		return err
+	}
+	return t.afterOutage(pulse, func() error {
+		return sendInParts(args, resp, t.limit, func(part *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+			err := send(part, resp)
+			if err == nil && resp.Success {
+				pulse.received(part)
+			}
+			return err
+		})
+	})
+}
+
+// afterOutage calls send. If that fails, it waits until the server answers heartbeats again, and calls send once more.
+// If the library saw each failure, it would back off for up to 10 seconds, and a server that is back would have to wait
+// as long for what it missed.
+func (t *transport) afterOutage(pulse *pulse, send func() error) error {
+	next := pulse.beats.wait()
+	err := send()
+	if err == nil {
+		return nil
 	}
 	timer := time.NewTimer(outage)
 	defer timer.Stop()
 	select {
 	case <-next:
-		*resp = raft.AppendEntriesResponse{}
-		return t.inner.AppendEntries(id, to, args, resp)
+		err = send()
 	case <-timer.C:
 	case <-t.stop:
+	}
+	if err != nil {
+		pulse.needs.Store(0)
 	}
 	return err
 }
@@ -95,6 +121,35 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 type pulse struct {
 	beats signal       // raised when the server has answered a heartbeat
 	last  atomic.Int64 // when it answered anything last, in Unix nanoseconds; zero if it never did
+	// needs is the last entry that the server has. It is zero unless the server is catching up.
+	needs atomic.Uint64
+}
+
+// received notes a message that the server has accepted.
+func (p *pulse) received(m *raft.AppendEntriesRequest) {
+	if last := m.PrevLogEntry + uint64(len(m.Entries)); last < m.LeaderCommitIndex {
+		p.needs.Store(last)
+	} else {
+		p.needs.Store(0)
+	}
+}
+
+// needed returns the index from which the log is needed: for each snapshot on its way, and, if this server leads, for
+// each server that is catching up.
+func (t *transport) needed(leads bool) (indexes []uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for snapshot := range t.transfers {
+		if !seededbugs.On(seededbugs.LogCutBehindTransfer) {
+			indexes = append(indexes, snapshot.LastLogIndex)
+		}
+	}
+	for _, p := range t.pulses {
+		if index := p.needs.Load(); index != 0 && leads {
+			indexes = append(indexes, index)
+		}
+	}
+	return indexes
 }
 
 func (t *transport) pulse(id raft.ServerID) *pulse {
@@ -141,7 +196,19 @@ func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.inner.InstallSnapshot(id, destination(id, to), args, resp, data)
+	t.mu.Lock()
+	t.transfers[args] = true
+	t.mu.Unlock()
+	err := t.inner.InstallSnapshot(id, destination(id, to), args, resp, data)
+	if err == nil && resp.Success {
+		t.pulse(id).needs.Store(args.LastLogIndex)
+	} else {
+		t.pulse(id).needs.Store(0)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.transfers, args)
+	return err
 }
 
 // EncodePeer implements raft.Transport.

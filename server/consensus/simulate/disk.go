@@ -23,7 +23,8 @@ const (
 
 // platter is a server's disk. It outlives the processes that mount it, one at a time.
 type platter struct {
-	stored func(logs []*raft.Log, before *raft.Log) // told of every entry that is written
+	stored    func(logs []*raft.Log, before *raft.Log) // told of every entry that is written
+	violation func(string)
 
 	mu        sync.Mutex
 	rng       *rand.Rand // guarded by mu, like the rest
@@ -82,15 +83,16 @@ func (p *platter) settle(powerCut bool) {
 // goroutine has ended, and nobody else sees what it writes.
 type mount struct {
 	*platter
-	view   *image // guarded by mu; platter.now while the process lives
-	dead   <-chan struct{}
-	writer chan struct{} // holds one token: one transaction at a time
+	view     *image // guarded by mu; platter.now while the process lives
+	dead     <-chan struct{}
+	writer   chan struct{}     // holds one token: one transaction at a time
+	readings map[*reading]bool // guarded by mu
 }
 
 func (p *platter) mount(dead <-chan struct{}) *mount {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	m := &mount{platter: p, view: p.now, dead: dead, writer: make(chan struct{}, 1)}
+	m := &mount{platter: p, view: p.now, dead: dead, writer: make(chan struct{}, 1), readings: map[*reading]bool{}}
 	m.writer <- struct{}{}
 	return m
 }

@@ -12,6 +12,7 @@
 // These invariants are checked after every step:
 //
 //   - A term has one leader. An entry of one index and term is the same on all disks, and so is all before it.
+//   - A majority has written each committed entry.
 //   - A server applies the committed entry of each index, and its digest is then the model's.
 //   - A client gets the model's result. A refused op is in no log. No op is applied twice.
 //   - A linearizable read shows everything that any client knew when it began.
@@ -19,7 +20,8 @@
 //     with fsm.ErrCompacted.
 //   - A leader's services start with everything acknowledged in their view.
 //   - No server ends its process except because of its disk, and every stopped server starts again.
-//   - When all faults have ended, a write succeeds soon, and all servers show the same soon.
+//   - A server keeps the entries behind a snapshot that it is sending.
+//   - When all faults have ended, a write succeeds soon, all servers show the same soon, and each log is within its bytes.
 //
 // The network behaves like TCP: a stream stalls, breaks or goes half-open. Data may arrive after its sender has given up
 // and sent it again on another connection, so whole requests arrive twice. Disks keep synced data. A power cut leaves a

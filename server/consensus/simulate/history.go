@@ -22,6 +22,7 @@ type history struct {
 	entries    map[entryName]*entry
 	leaders    map[uint64]termLeader // by term
 	committed  []uint64              // the terms of the committed entries, by index; the first is not used
+	voters     int                   // in the last committed configuration
 	model      *model
 	refused    map[string]error // ops of which a client was told that they will not be applied
 	waiting    map[string]told  // results of entries that no server has applied yet
@@ -44,8 +45,9 @@ type entry struct {
 	kind     raft.LogType
 	data     []byte
 	sum      uint32
-	made     int64  // when the leader has made it
-	previous uint64 // the term of the entry before; zero if that was never seen
+	holders  []string // the servers that have written it
+	made     int64    // when the leader has made it
+	previous uint64   // the term of the entry before; zero if that was never seen
 }
 
 // told is the result that a client has got.
@@ -105,6 +107,7 @@ func (h *history) see(server string, l, before *raft.Log) {
 	}
 	old, known := h.entries[name]
 	if !known {
+		e.holders = []string{server}
 		h.entries[name] = &e
 		if l.Type == raft.LogNoop { // only a leader makes one, at its start, and it is on its own disk first
 			h.led(server, l.Term)
@@ -119,6 +122,9 @@ func (h *history) see(server string, l, before *raft.Log) {
 			server, l.Index, l.Term, e.previous, old.previous)
 	}
 	old.previous = max(old.previous, e.previous)
+	if !slices.Contains(old.holders, server) {
+		old.holders = append(old.holders, server)
+	}
 }
 
 // leads sees a server that says it leads.
@@ -173,7 +179,19 @@ func (h *history) commit(server string, at entryName) {
 	}
 	for i := len(chain) - 1; i >= 0; i-- {
 		h.committed = append(h.committed, chain[i].term)
+		h.checkHolders(chain[i], h.entries[chain[i]])
 		h.learn(chain[i], h.entries[chain[i]])
+	}
+}
+
+// checkHolders requires that a majority has written a committed entry. The removal of one voter may be under way.
+func (h *history) checkHolders(name entryName, e *entry) {
+	if least := (h.voters-1)/2 + 1; len(e.holders) < least {
+		h.violate("entry %d of term %d is committed, but of %d voters only %v have written it", name.index, name.term, h.voters, e.holders)
+	}
+	if e.kind == raft.LogConfiguration {
+		servers := raft.DecodeConfiguration(e.data).Servers
+		h.voters = len(slices.DeleteFunc(servers, func(s raft.Server) bool { return s.Suffrage != raft.Voter }))
 	}
 }
 

@@ -34,12 +34,16 @@ var timing = consensus.Timing{Commit: 200 * time.Millisecond, Request: 5 * time.
 
 func (p *process) config() consensus.Config {
 	s := p.server
-	return consensus.Config{
+	cfg := consensus.Config{
 		Name: s.name, Address: s.address, Cluster: "simulated", DataDir: s.dir, Bootstrap: s.first,
 		Transport: p.host, Storage: s.platter.mount(p.dead).storage, Timing: timing,
-		SnapshotThreshold: 40, SnapshotInterval: 5 * time.Second, SnapshotTrailing: 12,
+		Bytes: bounds, SnapshotInterval: snapshotInterval,
 		Log: slog.New(slog.DiscardHandler), Fatal: p.fatal,
 	}
+	if s.counts {
+		cfg.SnapshotThreshold, cfg.SnapshotTrailing = 20, 8
+	}
+	return cfg
 }
 
 // open starts the server, and everything that watches it.

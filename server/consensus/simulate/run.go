@@ -124,6 +124,7 @@ func (c *cluster) converge() {
 	if lost := c.history.lost(); len(lost) > 0 {
 		c.history.violation("acknowledged, and lost: %v", lost)
 	}
+	c.checkLogSizes()
 }
 
 // probe writes once.

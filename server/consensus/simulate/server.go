@@ -19,6 +19,7 @@ type server struct {
 	platter *platter
 	dir     string // where the identity of the disk's owner is; the simulated disk has everything else
 	first   bool   // it makes the cluster
+	counts  bool   // its log reaches the bounds in entries before those in bytes
 
 	mu      sync.Mutex
 	process *process // guarded by mu; nil while the server is down
@@ -28,8 +29,9 @@ type server struct {
 
 func newServer(c *cluster, i int, rng *rand.Rand) *server {
 	name := fmt.Sprintf("s%d", i)
-	s := &server{cluster: c, name: name, address: name + ":1", first: i == 0}
+	s := &server{cluster: c, name: name, address: name + ":1", first: i == 0, counts: i%3 == 1}
 	s.platter = newPlatter(rng, func(logs []*raft.Log, before *raft.Log) { c.history.wrote(name, logs, before) })
+	s.platter.violation = func(what string) { c.history.violation("%s %s", name, what) }
 	s.platter.sprung = func() { c.spawn(func() { s.trapped() }) }
 	return s
 }

@@ -56,7 +56,9 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	for _, one := range s.snapshots {
 		if one.meta.ID == id {
 			meta := one.meta
-			return &meta, io.NopCloser(bytes.NewReader(one.data)), nil
+			r := &reading{bytes.NewReader(one.data), (*mount)(s), meta.Index, time.Now()}
+			s.readings[r] = true
+			return &meta, r, nil
 		}
 	}
 	return nil, nil, errors.New("there is no snapshot " + id)

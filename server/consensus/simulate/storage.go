@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/hashicorp/go-hclog"
@@ -60,6 +61,9 @@ func (d *database) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (d *database) DeleteRange(from, to uint64) error {
+	if index, cuts := d.mount().cutsTransfer(from, to); cuts && !d.mount().isDead() {
+		d.violation(fmt.Sprintf("cuts its log up to %d while it sends the snapshot of %d", to, index))
+	}
 	return d.mount().write(writeCut, func(i *image) { i.cut(from, to) })
 }
 

@@ -1,0 +1,69 @@
+package simulate
+
+import (
+	"io"
+	"time"
+
+	"github.com/holt-project/holt/server/consensus"
+)
+
+// bounds are so small that the clients' entries reach them: a snapshot follows about 30 entries, and a message holds
+// about 3.
+var bounds = consensus.Bytes{Snapshot: 8 << 10, Trailing: 3 << 10, Message: 700}
+
+const (
+	snapshotInterval = 5 * time.Second
+	// entryOverhead is what consensus counts for an entry beyond its command.
+	entryOverhead = 128
+)
+
+// bytesAfter is the size of the entries behind index.
+func (i *image) bytesAfter(index uint64) (n int64) {
+	at, _ := i.find(index + 1)
+	for _, l := range i.entries[at:] {
+		n += entryOverhead + int64(len(l.Data))
+	}
+	return n
+}
+
+// checkLogSizes holds the logs of a calm cluster to their bounds.
+func (c *cluster) checkLogSizes() {
+	time.Sleep(2 * snapshotInterval)
+	for _, s := range c.servers {
+		var size int64
+		s.platter.fault(func(p *platter) { size = p.now.bytesAfter(p.now.first()) })
+		if most := bounds.Snapshot + bounds.Trailing + 4*entryOverhead; size > most { // the last entries may be no commands
+			c.history.violation("%s keeps %d bytes of log, and may keep %d", s.name, size, most)
+		}
+	}
+}
+
+// reading is an open snapshot. Only a transfer to another server keeps a snapshot open while time passes.
+type reading struct {
+	io.Reader
+	mount *mount
+	index uint64
+	since time.Time
+}
+
+// Close implements io.Closer.
+func (r *reading) Close() error {
+	r.mount.mu.Lock()
+	defer r.mount.mu.Unlock()
+	delete(r.mount.readings, r)
+	return nil
+}
+
+// cutsTransfer returns the index of a snapshot on its way to another server, if a cut of the log's beginning up to the
+// index to takes entries that the receiver needs next. A receiver that is too far behind does not count.
+func (m *mount) cutsTransfer(from, to uint64) (index uint64, cuts bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for r := range m.readings {
+		if from <= r.index && r.index < to && to < m.view.last() && time.Since(r.since) > 0 &&
+			m.view.bytesAfter(r.index) <= 4*bounds.Trailing {
+			return r.index, true
+		}
+	}
+	return 0, false
+}

@@ -1,0 +1,123 @@
+package consensus
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// cachedEntries and cachedBytes bound the latest entries that stay in memory, for followers that are just behind.
+	cachedEntries = 64
+	cachedBytes   = 8 << 20
+	// entryOverhead is what an entry takes beyond its command, on disk and on the wire.
+	entryOverhead = 128
+)
+
+func entrySize(l *raft.Log) int64 { return entryOverhead + int64(len(l.Data)) }
+
+// sizedLog is raft's log. It knows the size of each entry, and keeps the latest entries in memory.
+type sizedLog struct {
+	raft.LogStore
+
+	mu    sync.RWMutex
+	first uint64      // the index of sizes[0]; guarded by mu, like the rest
+	sizes []span      // of consecutive entries
+	cache []*raft.Log // the last entries of sizes
+}
+
+// span is the place of an entry among all bytes that were appended.
+type span struct{ from, to int64 }
+
+// GetLog implements raft.LogStore.
+func (s *sizedLog) GetLog(index uint64, l *raft.Log) error {
+	if cached := s.cached(index); cached != nil {
+		*l = *cached
+		return nil
+	}
+	return s.LogStore.GetLog(index, l)
+}
+
+func (s *sizedLog) cached(index uint64) *raft.Log {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if len(s.cache) == 0 || index < s.cache[0].Index || index-s.cache[0].Index >= uint64(len(s.cache)) {
+		return nil
+	}
+	return s.cache[index-s.cache[0].Index]
+}
+
+// StoreLog implements raft.LogStore.
+func (s *sizedLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+
+// StoreLogs implements raft.LogStore.
+func (s *sizedLog) StoreLogs(logs []*raft.Log) error {
+	if err := s.LogStore.StoreLogs(logs); err != nil {
+		return err
+	}
+	for _, l := range logs {
+		s.note(l)
+	}
+	return nil
+}
+
+// note records the log's new last entry, which must not be changed afterwards.
+func (s *sizedLog) note(l *raft.Log) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keep(s.first, l.Index)
+	if l.Index != s.first+uint64(len(s.sizes)) { // the log goes on behind a snapshot
+		s.first, s.sizes, s.cache = l.Index, nil, nil
+	}
+	from := s.offset(l.Index)
+	s.sizes, s.cache = append(s.sizes, span{from, from + entrySize(l)}), append(s.cache, l)
+	for len(s.cache) > cachedEntries || len(s.cache) > 1 && s.offset(l.Index+1)-s.offset(s.cache[0].Index) > cachedBytes {
+		s.cache = slices.Delete(s.cache, 0, 1)
+	}
+}
+
+// DeleteRange implements raft.LogStore. The range is the log's beginning or its end.
+func (s *sizedLog) DeleteRange(from, to uint64) error {
+	s.mu.Lock()
+	if from <= s.first {
+		s.keep(to+1, s.first+uint64(len(s.sizes)))
+	} else {
+		s.keep(s.first, from)
+	}
+	s.mu.Unlock()
+	return s.LogStore.DeleteRange(from, to)
+}
+
+// keep forgets the entries before from, and the entries from end on. The caller holds mu.
+func (s *sizedLog) keep(from, end uint64) {
+	low, high := s.position(from), s.position(end)
+	if high-low == len(s.sizes) {
+		return
+	}
+	s.first, s.sizes = s.first+uint64(low), s.sizes[low:max(low, high)]
+	s.cache = slices.DeleteFunc(s.cache, func(l *raft.Log) bool { return l.Index < from || l.Index >= end })
+}
+
+// position counts the entries before index. The caller holds mu.
+func (s *sizedLog) position(index uint64) int {
+	return int(min(max(index, s.first)-s.first, uint64(len(s.sizes))))
+}
+
+// offset is where the entry at index begins. The caller holds mu.
+func (s *sizedLog) offset(index uint64) int64 {
+	switch at := s.position(index); {
+	case at < len(s.sizes):
+		return s.sizes[at].from
+	case at > 0:
+		return s.sizes[at-1].to
+	}
+	return 0
+}
+
+// bytes is the size of the entries behind the index after, up to and including last.
+func (s *sizedLog) bytes(after, last uint64) int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.offset(last+1) - s.offset(after+1)
+}
