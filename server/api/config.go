@@ -51,6 +51,7 @@ type Config struct {
 	Leadership Leadership
 	Auth       Authenticator
 	Authz      Authorizer
+	Start      Start
 	// NeedsCredentials reports whether an anonymous request for the path gets 401. It may be nil.
 	NeedsCredentials func(path string) bool
 	// Discovery serves /api and /apis down to the group versions; OpenAPI serves /openapi/. nil answers 404.

@@ -12,6 +12,7 @@
 //
 // Invariants:
 //
+//   - No client is served before the server has caught up once since its start: see Start.
 //   - Every request except health and version is authenticated and authorized once. The same RequestInfo selects the
 //     handler.
 //   - A write is a read-modify-write under a revision precondition. A conflict or a change of leader repeats it. A

@@ -14,7 +14,8 @@ import (
 
 // openPaths serves what anyone may ask for without authentication: the version, and whether the server is healthy.
 type openPaths struct {
-	leadership Leadership
+	leadership Leadership // nil while the server opens its data folder
+	start      Start
 	release    version.Info
 	out        *responder
 }
@@ -29,7 +30,7 @@ type check struct {
 func (p *openPaths) checks(root string) []check {
 	ping := check{"ping", func() bool { return true }}
 	if root == "/readyz" {
-		return []check{ping, {"leader", p.hasLeader}}
+		return []check{ping, {"leader", p.hasLeader}, {"caught-up", p.caughtUp}}
 	}
 	return []check{ping}
 }
@@ -56,7 +57,12 @@ func (p *openPaths) handler(path string) http.HandlerFunc {
 	return nil
 }
 
+func (p *openPaths) caughtUp() bool { return p.start.behind(ended, 0) == nil }
+
 func (p *openPaths) hasLeader() bool {
+	if p.leadership == nil {
+		return false
+	}
 	name, _, self := p.leadership.Leader()
 	return self || name != ""
 }

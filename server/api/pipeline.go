@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -32,17 +33,20 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	s.guarded(x, r)
+	if !s.holdsBack(x, r) {
+		s.guarded(x, r)
+	}
 }
 
 // guarded answers a request of somebody who may make it.
 func (s *Server) guarded(x *responseWriter, r *http.Request) {
 	info := ParseRequest(r.Method, r.URL)
+	behind := s.cfg.Start.behind(r.Context(), 0) // an old state may lack the user's account or role
 	user, forwarded, err := s.identify(r)
 	if err != nil {
 		s.audited(x, r, info.attributes(auth.User{}), false)
 		x.audit.unknown()
-		s.out.fail(x, r, err)
+		s.out.fail(x, r, cmp.Or(behind, err))
 		return
 	}
 	t := traffic(r, info, s.cfg.Kinds.ByResource(info.gvr()))
@@ -52,7 +56,7 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 	s.audited(x, r, attributes, forwarded)
 	user, err = s.permitted(x, r, attributes, forwarded)
 	if err != nil {
-		s.out.fail(x, r, err)
+		s.out.fail(x, r, cmp.Or(behind, err))
 		return
 	}
 	s.log.Debug("request", "id", x.id, "user", user.Name, "verb", info.Verb, "path", info.Path)

@@ -19,8 +19,8 @@ func TestOpenPaths(t *testing.T) {
 	c.authz.forbid = func(auth.Attributes) bool { return true }
 	for path, want := range map[string]string{"/healthz": "ok", "/livez": "ok", "/readyz": "ok",
 		"/livez/ping": "ok", "/readyz/leader": "ok",
-		"/readyz?verbose":                "[+]ping ok\n[+]leader ok\nreadyz check passed\n",
-		"/readyz?verbose&exclude=leader": "[+]ping ok\n[+]leader excluded: ok\nreadyz check passed\n",
+		"/readyz?verbose":                "[+]ping ok\n[+]leader ok\n[+]caught-up ok\nreadyz check passed\n",
+		"/readyz?verbose&exclude=leader": "[+]ping ok\n[+]leader excluded: ok\n[+]caught-up ok\nreadyz check passed\n",
 		"/livez?verbose&exclude=x&exclude=a": "[+]ping ok\nwarn: some health checks cannot be excluded: no matches for \"a\",\"x\"\n" +
 			"livez check passed\n"} {
 		if a := c.must("GET", path, "", 200, "Test-User", "nobody"); string(a.body) != want {
@@ -34,7 +34,7 @@ func TestOpenPaths(t *testing.T) {
 	}
 	c.must("POST", "/healthz", "", 405)
 	c.log.set(func(l *log) { l.name, l.self = "", false })
-	if a := c.must("GET", "/readyz", "", 500); string(a.body) != "[+]ping ok\n[-]leader failed: reason withheld\nreadyz check failed\n" {
+	if a := c.must("GET", "/readyz", "", 500); string(a.body) != "[+]ping ok\n[-]leader failed: reason withheld\n[+]caught-up ok\nreadyz check failed\n" {
 		t.Errorf("%s", a.body)
 	}
 	c.must("GET", "/readyz/leader", "", 500)

@@ -37,7 +37,7 @@ func New(cfg Config) (*Server, error) {
 		proposer: proposer{cfg.Store}, authz: cfg.Authz, fields: cfg.Fields, now: cfg.Now}
 	s := &Server{
 		cfg: cfg, log: cfg.Log, timeout: timeout, bounds: bounds, out: out,
-		open:    &openPaths{leadership: cfg.Leadership, release: cfg.Version, out: out},
+		open:    &openPaths{leadership: cfg.Leadership, start: cfg.Start, release: cfg.Version, out: out},
 		reader:  &reader{store: cfg.Store, kinds: cfg.Kinds},
 		watches: &watches{store: cfg.Store, out: out, timeout: timeout},
 		connects: &connects{

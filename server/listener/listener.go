@@ -86,6 +86,13 @@ func (l *Listener) AlsoOn(address netip.AddrPort) error {
 // API yields the connections of clients, as *tls.Conn.
 func (l *Listener) API() net.Listener { return l.api }
 
+// BorrowAPI is like API, but closing it leaves the later connections to API.
+func (l *Listener) BorrowAPI() net.Listener {
+	borrowed := newQueue(l.api.address)
+	borrowed.conns = l.api.conns
+	return borrowed
+}
+
 // TLS is the configuration with which API's connections were accepted.
 func (l *Listener) TLS() *tls.Config { return l.server }
 
