@@ -1,0 +1,41 @@
+package memory
+
+import (
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Limit returns how many bytes of memory this process may use: the machine's, or the lowest limit of its cgroup and
+// of that cgroup's parents. root is the root of the file system. The result is 0 if nothing can be read.
+func Limit(root fs.FS) (limit int64) {
+	lower := func(file, format string, unit int64) {
+		var n int64
+		text, _ := fs.ReadFile(root, file) // a missing file sets no limit, and neither does "max"
+		if _, err := fmt.Sscanf(string(text), format, &n); err == nil && n > 0 && (limit == 0 || n*unit < limit) {
+			limit = n * unit
+		}
+	}
+	lower("proc/meminfo", "MemTotal: %d", 1<<10)
+	cgroups, _ := fs.ReadFile(root, "proc/self/cgroup")
+	for line := range strings.Lines(string(cgroups)) {
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		mount, file := "sys/fs/cgroup", "memory.max"
+		switch {
+		case len(fields) < 3:
+			continue
+		case slices.Contains(strings.Split(fields[1], ","), "memory"):
+			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+		case fields[1] != "":
+			continue
+		}
+		for dir := path.Join("/", fields[2]); ; dir = path.Dir(dir) {
+			if lower(path.Join(mount, dir, file), "%d", 1); dir == "/" {
+				break
+			}
+		}
+	}
+	return limit
+}

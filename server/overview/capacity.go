@@ -1,0 +1,39 @@
+package overview
+
+import (
+	"fmt"
+
+	"github.com/holt-project/holt/fsm"
+)
+
+const (
+	// A server warns from stateWarnPercent of the limit on. From stateFullPercent on, writes are about to fail.
+	stateWarnPercent, stateFullPercent = 75, 99
+	// memoryPercent is the part of a server's memory from which it warns of its state. Garbage and requests need memory
+	// too, and a server that loads the leader's snapshot holds two states.
+	memoryPercent = 50
+
+	largestKinds = "kubectl get --raw /metrics | grep ^apiserver_storage_objects"
+)
+
+// StateProblems tells whether the cluster's state is near its limit.
+func StateProblems(st fsm.Stats) []OwnProblem {
+	switch percent := 100 * st.ObjectBytes / st.LimitBytes; {
+	case percent >= stateFullPercent:
+		return []OwnProblem{{Error, fmt.Sprintf("the cluster's state is full (%d%% of its limit): most writes fail, but lost "+
+			"nodes' pods are still replaced; delete objects that are not needed", percent), largestKinds}}
+	case percent >= stateWarnPercent:
+		return []OwnProblem{{Warning, fmt.Sprintf("the cluster's state has reached %d%% of its limit; delete objects that are "+
+			"not needed, such as old Helm revisions", percent), largestKinds}}
+	}
+	return nil
+}
+
+// MemoryProblems tells whether the state is too large for a server that may use memory bytes. 0 stands for unknown.
+func MemoryProblems(st fsm.Stats, memory int64) []OwnProblem {
+	if memory <= 0 || 100*st.ObjectBytes/memory < memoryPercent {
+		return nil
+	}
+	return []OwnProblem{{Warning, fmt.Sprintf("the cluster's state takes about %d MiB of the %d MiB of memory that this server "+
+		"may use; add memory, or delete objects that are not needed", st.ObjectBytes>>20, memory>>20), largestKinds}}
+}
