@@ -17,7 +17,7 @@
 //   - An op with a request ID is applied at most once. The outcomes of the last MaxOutcomes requests are part of the
 //     state, its digest and its snapshots. The log alone decides which outcomes are kept.
 //   - Memory is bounded. The Schema bounds the objects, and is the same on every server. Options bound each server's
-//     own events and cached encodings. No bound makes Apply wait. Store.Refuses keeps a reserve for essential writes.
+//     own events and cached encodings. No bound makes Apply wait. Refuses keeps a reserve for essential writes.
 //   - Kinds are data: a Resource supplies the decoder and the indexes. Adding a kind changes nothing here.
 //     One Resource serves a whole Family, so custom objects are decoded without their definitions.
 //

@@ -25,7 +25,7 @@ func (s *Schema) ordinaryLimit() int64 {
 // Refuses returns ErrFull, by position, for each op that would take the reserve without being essential. The map is nil
 // if no op is refused. The leader asks before it proposes the ops, so all servers apply the same log, whatever their
 // version. The reserve is larger than what can be under way to the log.
-func (s *Store) Refuses(ops []Op) (refused map[int]error) {
+func Refuses(s *Store, ops []Op) (refused map[int]error) {
 	now, limit := s.state.Load(), s.schema.ordinaryLimit()
 	size := now.size
 	for i, op := range ops {

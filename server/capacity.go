@@ -21,10 +21,10 @@ const (
 // capacityProblems reports a state that nears this server's memory. The leader also reports the state's own limit,
 // which is the same on all servers.
 func capacityProblems(raft *consensus.Server) []overview.OwnProblem {
-	st := raft.StoreStats()
-	problems := overview.MemoryProblems(st, memory.Limit(os.DirFS("/")))
-	if _, _, leads := raft.Leader(); leads {
-		problems = append(problems, overview.StateProblems(st)...)
+	st := raft.Status()
+	problems := overview.MemoryProblems(st.Store, memory.Limit(os.DirFS("/")))
+	if st.Role == "leader" {
+		problems = append(problems, overview.StateProblems(st.Store)...)
 	}
 	return problems
 }

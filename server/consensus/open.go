@@ -23,7 +23,7 @@ const messageTimeout = 5 * time.Second
 func Open(cfg Config, store *fsm.Store) (*Server, error) {
 	cfg = cfg.withDefaults()
 	s := &Server{cfg: cfg, store: store, engine: engine{cfg: cfg}, life: newLifetime(cfg.Timing.Request)}
-	s.life.spawn(func() { s.logProgress(cfg.Log) })
+	s.life.spawn(func() { logProgress(s) })
 	if err := s.open(); err != nil {
 		return nil, fmt.Errorf("open %s: %w", cfg.DataDir, errors.Join(err, s.stop()))
 	}

@@ -28,9 +28,6 @@ func (s *Server) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result,
 	return s.proposer.command(ctx, c)
 }
 
-// StoreStats tells how full the local store is.
-func (s *Server) StoreStats() fsm.Stats { return s.store.Stats() }
-
 // proposer turns proposals into entries of the log, and their results into answers.
 type proposer struct {
 	life       *lifetime
@@ -54,7 +51,7 @@ func (p *proposer) propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, err
 		return nil, p.leadership.notLeader()
 	}
 	ops = slices.Clone(ops) // the entry may be encoded after the caller has given up
-	refused := p.gate.store.Refuses(ops)
+	refused := fsm.Refuses(p.gate.store, ops)
 	if unknown := p.gate.check(ctx, ops); refused == nil {
 		refused = unknown
 	} else {

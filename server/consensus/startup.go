@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -23,22 +22,21 @@ func (s *Server) CaughtUp(ctx context.Context) error {
 	if s.reads.caughtUp.Load() || ctx.Err() == nil && s.reads.linearize(ctx) == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: it %s", ErrCatchingUp, s.activity())
+	return fmt.Errorf("%w: it %s", ErrCatchingUp, s.engine.startup.activity(s.reads))
 }
 
 // activity says what keeps a server with a running raft from having caught up.
-func (s *Server) activity() string {
-	if step := s.engine.startup.describe(); step != "" {
+func (s *startup) activity(r *reads) string {
+	if step := s.describe(); step != "" {
 		return step
 	}
-	r := s.engine.raft
-	applied, commit := s.store.View().Index(), r.CommitIndex()
-	commands := commandIndex{logs: s.reads.entries.logs}
-	if last, err := commands.upTo(commit, s.store); err == nil && applied < last {
+	applied, commit := r.store.View().Index(), r.raft.CommitIndex()
+	commands := commandIndex{logs: r.entries.logs}
+	if last, err := commands.upTo(commit, r.store); err == nil && applied < last {
 		return fmt.Sprintf("replays the log, at entry %d of %d", applied, commit)
 	}
-	if name, _, _ := s.leadership.leader(); name != "" {
-		return fmt.Sprintf("waits for entries from the leader %s, and has %d", name, r.LastIndex())
+	if name, _, _ := r.leadership.leader(); name != "" {
+		return fmt.Sprintf("waits for entries from the leader %s, and has %d", name, r.raft.LastIndex())
 	}
 	return "waits for a leader, which needs a majority of the servers; holt member list shows them"
 }
@@ -79,7 +77,7 @@ func (s *startup) describe() string {
 }
 
 // logProgress logs each change of the activity until the server has caught up or closes. A quick start logs nothing.
-func (s *Server) logProgress(log *slog.Logger) {
+func logProgress(s *Server) {
 	began, logged := time.Now(), ""
 	for sleep(s.life.ctx, nil, progressInterval) {
 		activity := s.engine.startup.describe()
@@ -87,10 +85,10 @@ func (s *Server) logProgress(log *slog.Logger) {
 			if s.reads.caughtUp.Load() {
 				break
 			}
-			activity = s.activity()
+			activity = s.engine.startup.activity(s.reads)
 		}
 		if activity != "" && activity != logged {
-			log.Info("the server is catching up: it "+activity, "after", time.Since(began).Round(time.Second))
+			s.cfg.Log.Info("the server is catching up: it "+activity, "after", time.Since(began).Round(time.Second))
 			logged = activity
 		}
 	}
