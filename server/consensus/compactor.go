@@ -70,7 +70,9 @@ func (c *compactor) loop(ctx context.Context) {
 func (c *compactor) round(ctx context.Context) error {
 	due, err := c.due()
 	if due {
-		err = c.raft.Snapshot().Error()
+		if err = c.raft.Snapshot().Error(); errors.Is(err, raft.ErrNothingNewToSnapshot) {
+			err = nil // no entry was applied since the start
+		}
 	}
 	if err = errors.Join(err, c.cut(ctx)); c.storage.Shrink != nil {
 		err = errors.Join(err, c.storage.Shrink(ctx))
