@@ -46,6 +46,15 @@ type reading struct {
 	since time.Time
 }
 
+// WriteTo implements io.WriterTo, which only a transfer uses. Half of the transfers take seconds, as those of a large
+// state do.
+func (r *reading) WriteTo(w io.Writer) (int64, error) {
+	var takes time.Duration
+	r.mount.fault(func(p *platter) { takes = time.Duration(p.rng.IntN(2)*p.rng.IntN(4000)) * time.Millisecond })
+	time.Sleep(takes)
+	return io.Copy(w, r.Reader)
+}
+
 // Close implements io.Closer.
 func (r *reading) Close() error {
 	r.mount.mu.Lock()
