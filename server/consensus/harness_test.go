@@ -205,6 +205,7 @@ func steady(c *consensus.Config) { c.Timing.Heartbeat = 3 * time.Second }
 func newCluster(t testing.TB, size int, tune func(*consensus.Config)) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: newNetwork(), tune: tune}
+	t.TempDir() // the first call registers the removal of all folders, which must follow the servers' end
 	t.Cleanup(c.close)
 	for i := range size {
 		s := &server{name: fmt.Sprintf("s%d", i), address: freshAddress(), dir: t.TempDir()}
