@@ -30,9 +30,12 @@ func (s *Store) Stats() Stats {
 	return st
 }
 
-// EncodedBytes estimates the view's snapshot before compression. The estimate leaves out a restore that is being staged,
-// and complete is false then.
+// EncodedBytes estimates the view's snapshot before compression. The estimate leaves out a restore that is staged as
+// compressed pieces, and complete is false then.
 func (v View) EncodedBytes() (n int64, complete bool) {
+	if staged := v.s.staged; staged != nil && staged.objects != nil {
+		return (v.s.size + staged.objects.state.size) / footprintFactor, true
+	}
 	return v.s.size / footprintFactor, v.s.staged == nil
 }
 

@@ -156,11 +156,13 @@ func (s *server) open() error {
 	if err != nil {
 		return errors.Join(err, s.listener.Close())
 	}
+	opened := answerWhileOpening(s.listener, api.Config{NeedsCredentials: needsCredentials(s.oidc), Log: s.cfg.Log})
 	s.raft, err = consensus.Open(consensus.Config{
 		Name: s.cfg.Name, Address: s.cfg.address(), Cluster: fingerprint, DataDir: s.cfg.path(raftDir),
 		Transport: s.listener.Streams(), Bootstrap: s.creds.initial != nil, Keys: s.keys, Log: s.cfg.Log,
 		Timing: consensus.Timing{Heartbeat: s.cfg.HeartbeatTimeout, Election: s.cfg.ElectionTimeout},
 	}, s.store)
+	opened()
 	if errors.Is(err, consensus.ErrForeign) {
 		err = fmt.Errorf("%w: choose another folder with --data-dir; keep this one, which may have the only copy of that state", err)
 	}
@@ -231,6 +233,7 @@ func (s *server) serve(ctx context.Context) error {
 	wg.Go(func() { s.oidc.Run(running) })
 	wg.Go(func() { retireKinds(running) })
 	wg.Go(func() { memory.New().Run(running) })
+	wg.Go(func() { logCapacity(running, s.raft, s.cfg.Log) })
 	wg.Go(func() {
 		if err := member.run(running, s.backups.run, renewal.run, s.kubeconfig.run, holdVirtualIP); err != nil {
 			failed <- err
@@ -293,6 +296,7 @@ func (s *server) handler() (http.Handler, error) {
 		Auth: auth.Requests{Tokens: bearers, View: s.store.View}, Authz: authz, NeedsCredentials: needsCredentials(s.oidc),
 		Discovery: discovery.New(s.kinds, s.aggregation.catalog), OpenAPI: docs, Aggregator: s.aggregation.servers,
 		Streams:   map[string]func(http.ResponseWriter, *http.Request, auth.User){feed.Path: siteStream(s.sites), plan.Path: planHandler(s, authz).Serve},
+		Start:     apiStart(s.raft),
 		Extra:     extra,
 		Answers:   answers,
 		Admission: s.admission,

@@ -43,6 +43,8 @@ func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b back
 		// Each line is one source of problems. A source must answer at once.
 		vip.problems(cfg.VirtualIP),
 		b.problems(st.Leader == st.Name),
+		startProblems(raft),
+		capacityProblems(raft),
 	)
 	return out
 }

@@ -71,6 +71,8 @@ type Config struct {
 	SnapshotThreshold uint64
 	SnapshotInterval  time.Duration
 	SnapshotTrailing  uint64
+	// Bytes bounds the same in bytes. The bound that is reached first applies.
+	Bytes Bytes
 	// Storage opens what is kept in DataDir. Nil stands for disk.OpenFiles; a simulation brings its own.
 	Storage func(dir string, log hclog.Logger) (disk.Storage, error)
 	// Keys encrypt what is kept in DataDir; another ring may be swapped in. Nil keeps everything in plain text, for tests.
@@ -107,6 +109,7 @@ func (c Config) withDefaults() Config {
 	fill(&c.SnapshotThreshold, 8192)
 	fill(&c.SnapshotInterval, 30*time.Second)
 	fill(&c.SnapshotTrailing, 10240)
+	c.Bytes = c.Bytes.withDefaults()
 	return c
 }
 

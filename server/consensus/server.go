@@ -44,6 +44,8 @@ type Status struct {
 	// Revision and Digest are the store's at AppliedIndex.
 	Revision uint64
 	Digest   string
+	// Store tells how full the store is.
+	Store fsm.Stats
 }
 
 // Status returns the present state.
@@ -61,6 +63,7 @@ func (s *Server) Status() Status {
 		AppliedIndex: view.Index(),
 		Revision:     view.Revision(),
 		Digest:       view.Digest(),
+		Store:        s.store.Stats(),
 	}
 }
 
@@ -92,7 +95,10 @@ func (s *Server) Snapshot(ctx context.Context) error {
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.engine.compactor.cut(ctx)
 }
 
 // TransferLeadership hands leadership to another server, if this one leads and there is another.
