@@ -1,0 +1,48 @@
+package slowness
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	wakeInterval = 500 * time.Millisecond
+	// slowWake is the mean delay of a starved process. A quiet machine wakes a process within a millisecond.
+	slowWake = 10 * time.Millisecond
+	// minWakes is the fewest samples that a mean is taken over, so one outlier is no verdict.
+	minWakes = 2 * int(outlier/slowWake)
+)
+
+// CPU measures how late this process wakes from a sleep. That shows every cause at once: other processes, a cgroup's
+// quota, swapping, and time that the hypervisor steals. The zero value is ready for Run.
+type CPU struct{ delays Waits }
+
+// Run measures until ctx ends.
+func (c *CPU) Run(ctx context.Context) {
+	timer := time.NewTimer(wakeInterval)
+	defer timer.Stop()
+	for {
+		due := time.Now().Add(wakeInterval)
+		timer.Reset(wakeInterval)
+		select {
+		case <-timer.C:
+			c.delays.Note(time.Since(due))
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Delays sums up the recent delays.
+func (c *CPU) Delays() Summary { return c.delays.Summary() }
+
+// CPUVerdict judges the delays that a CPU has measured.
+func CPUVerdict(delays Summary) string {
+	if delays.Mean*time.Duration(delays.Count) <= slowWake*time.Duration(max(delays.Count, minWakes)) {
+		return ""
+	}
+	return "slow CPU: the process waits " + delays.String() + " for its turn; " + CPURemedy
+}
+
+// CPURemedy is what helps a starved process.
+const CPURemedy = "take load off the machine, lift Holt's CPU limit, or use a machine with dedicated cores"
