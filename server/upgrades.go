@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/auth"
@@ -42,8 +43,8 @@ func upgradeHandler(s *server) http.Handler {
 		}))
 	}
 	// Uploads have their own connections, on which a ping may wait behind much data.
-	peers := transport(s.peer.Clone())
-	peers.HTTP2.PingTimeout, peers.IdleConnTimeout = askTimeout, askTimeout
+	peers := client.NewTransport(s.peer, askTimeout)
+	peers.IdleConnTimeout = askTimeout
 	mux.HandleFunc(upgrade.Path+"/{role}/{name}", func(w http.ResponseWriter, r *http.Request) {
 		address, err := upgradeAddress(s, r.PathValue("role"), r.PathValue("name"))
 		if err == nil {

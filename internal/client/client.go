@@ -47,7 +47,7 @@ func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("no server is named")
 	}
-	c := &Client{agent: userAgent, http: &http.Client{Transport: newTransport(tls), CheckRedirect: noRedirect}}
+	c := &Client{agent: userAgent, http: &http.Client{Transport: NewTransport(tls, minTimeout), CheckRedirect: noRedirect}}
 	c.SetServers(servers)
 	return c, nil
 }

@@ -20,14 +20,15 @@ const (
 	maxReply = 20 * time.Second
 	// pingAfter is how long a connection may be silent before the client sends a ping.
 	pingAfter = time.Second
-	// replySteps divides the wait for a ping's answer. A stall of the client itself uses up only one step.
+	// replySteps divides each wait for the server. A stall of the client itself uses up only one step.
 	replySteps = 4
 )
 
-// newTransport makes a transport whose timeouts adapt to the speed of each server.
-func newTransport(config *tls.Config) *http.Transport {
-	d := &dialer{tls: config, connect: (&net.Dialer{}).DialContext, peers: map[string]*peer{}}
+// NewTransport makes a transport whose timeouts adapt to the speed of each server. The shortest timeout is least.
+func NewTransport(config *tls.Config, least time.Duration) *http.Transport {
+	d := &dialer{tls: config, least: least, connect: (&net.Dialer{}).DialContext, peers: map[string]*peer{}}
 	return &http.Transport{
+		TLSClientConfig:   config.Clone(), // for proxies that dial by themselves
 		DialContext:       (&net.Dialer{Timeout: maxConnect}).DialContext,
 		DialTLSContext:    d.dial,
 		ForceAttemptHTTP2: true,
@@ -40,6 +41,7 @@ func newTransport(config *tls.Config) *http.Transport {
 // dialer opens TLS connections.
 type dialer struct {
 	tls     *tls.Config // may be nil
+	least   time.Duration
 	connect func(ctx context.Context, network, address string) (net.Conn, error)
 
 	mu    sync.Mutex
@@ -57,8 +59,8 @@ func (d *dialer) peer(address string) *peer {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.peers[address] == nil {
-		d.peers[address] = &peer{connect: adaptiveTimeout{limit: maxConnect}, reply: adaptiveTimeout{limit: maxReply},
-			handshaking: make(chan struct{}, 1)}
+		d.peers[address] = &peer{connect: adaptiveTimeout{least: d.least, limit: maxConnect},
+			reply: adaptiveTimeout{least: d.least, limit: maxReply}, handshaking: make(chan struct{}, 1)}
 	}
 	return d.peers[address]
 }
@@ -114,18 +116,38 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 
 // within runs step with the current timeout, and adapts the timeout to the result.
 func within(ctx context.Context, t *adaptiveTimeout, step func(context.Context) error) error {
-	began, timeout := time.Now(), t.get()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	timeout := t.get()
+	ctx, cancel := context.WithCancel(ctx)
+	waited := make(chan time.Duration)
+	go func() {
+		sum := waitInSteps(ctx, timeout/replySteps)
+		cancel()
+		waited <- sum
+	}()
 	err := step(ctx)
-	switch {
+	cancel()
+	switch took := <-waited; {
 	case err == nil:
-		t.succeeded(time.Since(began))
-	case isTimeout(err):
+		t.succeeded(took)
+	case took >= timeout.Truncate(replySteps):
 		t.expired(timeout)
-		return fmt.Errorf("no answer within %s: %w", timeout.Round(time.Millisecond), err)
+		return fmt.Errorf("no answer within %s: %w", timeout.Round(time.Millisecond), context.DeadlineExceeded)
 	}
 	return err
+}
+
+// waitInSteps waits for replySteps steps, or until ctx ends. It returns the time waited without this process's stalls.
+func waitInSteps(ctx context.Context, step time.Duration) (waited time.Duration) {
+	for range replySteps {
+		began := time.Now()
+		select {
+		case <-time.After(step):
+			waited += step
+		case <-ctx.Done():
+			return waited + min(time.Since(began), step)
+		}
+	}
+	return waited
 }
 
 func isTimeout(err error) bool {

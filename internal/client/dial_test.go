@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net"
+	"os/exec"
 	"slices"
 	"sync"
 	"testing"
@@ -15,7 +16,7 @@ func TestHandshakesBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		hellos := make(chan int, 80)
-		d := &dialer{peers: map[string]*peer{}, connect: func(context.Context, string, string) (net.Conn, error) {
+		d := &dialer{least: minTimeout, peers: map[string]*peer{}, connect: func(context.Context, string, string) (net.Conn, error) {
 			near, far := net.Pipe()
 			go func() {
 				if _, err := far.Read(make([]byte, 1)); err == nil {
@@ -50,7 +51,7 @@ func TestHandshakesBackOff(t *testing.T) {
 
 func TestPingTimeoutFollowsTheServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		reply := &adaptiveTimeout{limit: maxReply}
+		reply := &adaptiveTimeout{least: minTimeout, limit: maxReply}
 		// lost counts the pings that time out when each answer takes delay.
 		lost := func(pings int, delay time.Duration) (n int) {
 			for range pings {
@@ -86,7 +87,7 @@ func (c stalledConn) Read(p []byte) (int, error) {
 func TestOwnStallDoesNotCountAgainstTheServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, stall := range []time.Duration{1990 * time.Millisecond, time.Minute} {
-			reply := &adaptiveTimeout{limit: maxReply}
+			reply := &adaptiveTimeout{least: minTimeout, limit: maxReply}
 			near, far := net.Pipe()
 			answer := time.AfterFunc(stall+20*time.Millisecond, func() { _, _ = far.Write([]byte{0}) }) // the ping leaves late too
 			conn := &watchedConn{stalledConn{near, time.Now().Add(stall)}, reply}
@@ -96,4 +97,17 @@ func TestOwnStallDoesNotCountAgainstTheServer(t *testing.T) {
 			answer.Stop()
 		}
 	})
+}
+
+func TestOwnStallDoesNotEndAHandshake(t *testing.T) {
+	reply := &adaptiveTimeout{least: 2 * time.Second, limit: maxReply}
+	err := within(t.Context(), reply, func(ctx context.Context) error {
+		if err := exec.Command("sh", "-c", "kill -STOP $PPID; sleep 2.1; kill -CONT $PPID; sleep 0.05").Run(); err != nil {
+			return err
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		t.Error(err)
+	}
 }

@@ -4,7 +4,7 @@
 // on another server only if the request is a read or was certainly not carried out.
 //
 // The timeouts of connects, TLS handshakes and pings start at one second, so a dead server is left quickly. They grow
-// for a server that answers slowly or too late, and shrink back with time.
+// for a server that answers slowly or too late, and shrink back with time. A stall of the client itself does not use them up.
 //
 // A Cache keeps a local copy of a collection by list and watch. After the loss of a server it resumes at its last
 // revision, and never goes back in time.

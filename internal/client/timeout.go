@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// minTimeout is where every timeout starts, so that a client on fast machines leaves a dead server quickly.
+	// minTimeout is where the timeouts of a Client start, so that a client on fast machines leaves a dead server quickly.
 	minTimeout = time.Second
 	// halfLife is the time after which a raised timeout is halved again.
 	halfLife = 30 * time.Second
@@ -16,7 +16,7 @@ const (
 
 // adaptiveTimeout grows when waits are slow or expire, and shrinks back with time. Any goroutine may use it.
 type adaptiveTimeout struct {
-	limit time.Duration
+	least, limit time.Duration
 
 	mu     sync.Mutex
 	raised time.Duration // guarded by mu, like at
@@ -30,7 +30,7 @@ func (t *adaptiveTimeout) get() time.Duration {
 }
 
 func (t *adaptiveTimeout) current() time.Duration {
-	return max(minTimeout, t.raised>>(time.Since(t.at)/halfLife))
+	return max(t.least, t.raised>>(time.Since(t.at)/halfLife))
 }
 
 // succeeded takes note of a wait that ended in time.
