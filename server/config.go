@@ -64,7 +64,8 @@ type Config struct {
 	// Version is that of the binary.
 	Version string
 	// HeartbeatTimeout is how long a server goes without word from the leader before it stands for election;
-	// ElectionTimeout how long it then waits for votes, at least as long. The servers should agree on them.
+	// ElectionTimeout how long it then waits for votes, at least as long. The servers should agree on them. Both are
+	// lower bounds, and grow after a false alarm.
 	HeartbeatTimeout, ElectionTimeout time.Duration
 	// DeadServerAfter is how long nobody must have heard of a server until the leader removes it; 0 is never. At least
 	// MinVoters live voters must remain.

@@ -14,6 +14,7 @@ type answerer struct {
 	self     *serverID
 	reads    *reads
 	detector *leaderFailureDetector
+	exchange *timersExchange
 }
 
 // serve answers on one connection until it ends.
@@ -45,6 +46,8 @@ func (a *answerer) answer(question byte) answer {
 		reply.Health = &h
 	case askLost:
 		reply.Lost = string(a.detector.lost())
+	case askTimers:
+		reply.Timers = new(a.exchange.report())
 	case askIndex:
 		ctx, cancel := a.reads.life.bounded(context.Background())
 		defer cancel()

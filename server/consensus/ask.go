@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"iter"
 	"net"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ const (
 	askDigest = 'd' // what is your state, and after which entry?
 	askHealth = 'h' // how far are you, and which formats and kinds do you know?
 	askLost   = 'l' // has the leader's process ended?
+	askTimers = 't' // how far have your timeouts grown?
 )
 
 // answer is what comes back, as one line of JSON.
@@ -37,8 +39,10 @@ type answer struct {
 	Digest string `json:"digest,omitempty"`
 	// Health is only for askHealth.
 	Health *Health `json:"health,omitempty"`
-	// Lost is the ID of the leader if its process has ended; only for askLost.
+	// Lost is the ID of the leader if it no longer leads; only for askLost.
 	Lost string `json:"lost,omitempty"`
+	// Timers is only for askTimers, which release 5369ff2 answers with an error.
+	Timers *timersReport `json:"timers,omitempty"`
 	// Error, unless empty, says why there is no answer.
 	Error string `json:"error,omitempty"`
 }
@@ -75,6 +79,41 @@ func (p *peers) ask(ctx context.Context, address string, question byte) (answer,
 	}
 	p.mu.Unlock()
 	return peer.do(ctx)
+}
+
+// reply is one server's answer, or the error instead.
+type reply struct {
+	answer
+	server raft.Server
+	err    error
+}
+
+// askAll asks the servers besides this one, and yields one reply of each in the order of arrival. The reply of another
+// server at the same address has the error ErrUnreachable.
+func (p *peers) askAll(ctx context.Context, servers []raft.Server, question byte) iter.Seq[reply] {
+	return func(yield func(reply) bool) {
+		replies, asked := make(chan reply, len(servers)), 0
+		for _, s := range servers {
+			if s.ID == p.self.id {
+				continue
+			}
+			asked++
+			if !p.life.spawn(func() {
+				a, err := p.ask(ctx, string(s.Address), question)
+				if err == nil && a.ID != string(s.ID) {
+					err = ErrUnreachable
+				}
+				replies <- reply{a, s, err}
+			}) {
+				replies <- reply{server: s, err: ErrClosed}
+			}
+		}
+		for range asked {
+			if !yield(<-replies) {
+				return
+			}
+		}
+	}
 }
 
 // line is a connection for one question to one server. It is used by one goroutine at a time.

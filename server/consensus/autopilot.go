@@ -67,7 +67,7 @@ func (p *promoter) ask(ctx context.Context, server raft.Server) (answer, error) 
 	if !p.members.hears(server.ID) {
 		return answer{}, ErrUnreachable
 	}
-	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout(p.members.leadership))
 	defer cancel()
 	return p.members.health(ctx, server)
 }

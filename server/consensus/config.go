@@ -25,11 +25,14 @@ type Transport interface {
 	Close() error
 }
 
-// Timing holds the durations that matter to a cluster. Zero values stand for the defaults.
+// Timing holds the durations that matter to a cluster. Zero values stand for the defaults. Heartbeat, Election, Lease,
+// SlowDisk and Disk are lower bounds: they grow after a false alarm, and shrink while the cluster is calm.
 type Timing struct {
 	// Heartbeat is how long a follower goes without word from the leader before it stands for election.
 	// Default 400 ms.
 	Heartbeat time.Duration
+	// MaxHeartbeat is how far Heartbeat grows. No timeout grows unless it exceeds Heartbeat. Default 5 s.
+	MaxHeartbeat time.Duration
 	// Election is how long a candidate waits for votes; at least Heartbeat, which is the default.
 	Election time.Duration
 	// Lease is how long a leader goes without word from a majority before it steps down; at most Heartbeat.
@@ -82,6 +85,8 @@ type Config struct {
 	// Fatal is called when the server cannot go on without risk to the data. If it returns, the server applies
 	// nothing more. By default it logs and ends the process.
 	Fatal func(error)
+
+	timers *timers // the present values of Timing; set by withDefaults
 }
 
 func (c Config) withDefaults() Config {
@@ -99,6 +104,7 @@ func (c Config) withDefaults() Config {
 		c.Storage = disk.OpenFiles
 	}
 	fill(&c.Timing.Heartbeat, 400*time.Millisecond)
+	fill(&c.Timing.MaxHeartbeat, messageTimeout) // no heartbeat is awaited for longer
 	fill(&c.Timing.Election, c.Timing.Heartbeat)
 	fill(&c.Timing.Lease, c.Timing.Heartbeat)
 	fill(&c.Timing.Commit, 20*time.Millisecond)
@@ -110,6 +116,7 @@ func (c Config) withDefaults() Config {
 	fill(&c.SnapshotInterval, 30*time.Second)
 	fill(&c.SnapshotTrailing, 10240)
 	c.Bytes = c.Bytes.withDefaults()
+	c.timers = newTimers(c.Timing, c.Log)
 	return c
 }
 

@@ -61,39 +61,27 @@ func (h *handover) first(ctx context.Context, try func(context.Context, raft.Ser
 // candidates are the other voters that answer soon, in the order of the last entries of their logs; the errors are of
 // those that do not.
 func (h *handover) candidates(ctx context.Context) (candidates []raft.Server, errs error) {
-	ctx, cancel := context.WithTimeout(ctx, h.leadership.cfg.Timing.Election)
+	cfg := h.leadership.cfg
+	ctx, cancel := context.WithTimeout(ctx, cfg.timers.now().Election)
 	defer cancel()
-	type reply struct {
-		server raft.Server
-		last   uint64
-		err    error
-	}
-	voters := h.members.voters()
-	replies := make(chan reply, len(voters))
-	asked := 0
-	for _, v := range voters {
-		if v.ID == h.leadership.self.id {
-			continue
-		}
-		if !h.members.hears(v.ID) { // to ask one that is dead would take the others' time
+	var heard []raft.Server
+	for _, v := range h.members.voters() {
+		if h.members.hears(v.ID) { // to ask one that is dead would take the others' time
+			heard = append(heard, v)
+		} else if v.ID != h.leadership.self.id {
 			errs = errors.Join(errs, fmt.Errorf("%w: %s does not answer", ErrNoTransferTarget, v.ID))
-			continue
-		}
-		if h.life.spawn(func() {
-			a, err := h.peers.ask(ctx, string(v.Address), askState)
-			replies <- reply{v, a.Last, err}
-		}) {
-			asked++
 		}
 	}
 	last := map[raft.ServerID]uint64{}
-	for range asked {
-		r := <-replies // the latest when ctx ends
+	for r := range h.peers.askAll(ctx, heard, askState) {
 		if r.err != nil {
 			errs = errors.Join(errs, fmt.Errorf("%s: %w", r.server.ID, r.err))
 			continue
 		}
-		last[r.server.ID] = r.last
+		if len(candidates) == 0 { // the grown timeout is only for the first answer
+			defer time.AfterFunc(cfg.Timing.Election, cancel).Stop()
+		}
+		last[r.server.ID] = r.Last
 		candidates = append(candidates, r.server)
 	}
 	slices.SortFunc(candidates, func(a, b raft.Server) int { return cmp.Compare(last[b.ID], last[a.ID]) })
@@ -145,7 +133,7 @@ func (h *handover) request() *raft.TimeoutNowRequest {
 
 // deposed waits until this server no longer leads. changed is from before the target was called.
 func (h *handover) deposed(ctx context.Context, target raft.Server, changed <-chan struct{}) error {
-	elected := time.NewTimer(2 * h.leadership.cfg.Timing.Election)
+	elected := time.NewTimer(2 * h.leadership.cfg.timers.now().Election)
 	defer elected.Stop()
 	for h.leadership.leads() {
 		select {

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -10,7 +11,9 @@ import (
 )
 
 // healthTimeout bounds the wait for one server's health: one that is slower is of no use to the others.
-const healthTimeout = 2 * time.Second
+func healthTimeout(l *leadership) time.Duration {
+	return max(2*time.Second, l.cfg.timers.now().Heartbeat)
+}
 
 // Health is how far a server is, in its own words.
 type Health struct {
@@ -37,7 +40,7 @@ func (m *membership) ownHealth(store *fsm.Store) Health {
 }
 
 func (m *membership) observe(ctx context.Context, store *fsm.Store) []Observed {
-	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout(m.leadership))
 	defer cancel()
 	members := m.list()
 	health := make([]chan *Health, len(members))
@@ -80,30 +83,19 @@ const liveBeats = 2
 
 // hears tells whether the server of that ID has answered this one, the leader, just now.
 func (m *membership) hears(id raft.ServerID) bool {
-	return time.Since(m.trans.heard(id)) < liveBeats*m.leadership.cfg.Timing.Heartbeat
+	return time.Since(m.trans.heard(id)) < liveBeats*m.leadership.cfg.timers.now().Heartbeat
 }
 
 // answering counts the servers that answer under their own ID.
 func (m *membership) answering(ctx context.Context, servers []raft.Server) int {
-	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout(m.leadership))
 	defer cancel()
-	answers := make(chan bool, len(servers))
-	for _, s := range servers {
-		if s.ID == m.leadership.self.id {
-			answers <- true
-			continue
-		}
-		asked := m.life.spawn(func() {
-			_, err := m.health(ctx, s)
-			answers <- err == nil
-		})
-		if !asked {
-			answers <- false
-		}
-	}
 	live := 0
-	for range servers {
-		if <-answers {
+	if slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == m.leadership.self.id }) {
+		live++
+	}
+	for r := range m.peers.askAll(ctx, servers, askState) {
+		if r.err == nil {
 			live++
 		}
 	}

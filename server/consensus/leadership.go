@@ -66,15 +66,21 @@ func (l *leadership) leader() (name, address string, self bool) {
 	if id == l.self.id {
 		return "", "", false // it has stepped down, and raft has not cleared the field yet
 	}
-	if l.doubted() {
+	if l.doubted(l.cfg.timers.now()) {
 		return "", "", false
 	}
 	return nameOf(id), string(a), false
 }
 
 // doubted tells whether the leader, another server, has been silent for too long to be relied on.
-func (l *leadership) doubted() bool {
-	return time.Since(l.raft.LastContact()) > silence*l.cfg.Timing.Heartbeat/10
+func (l *leadership) doubted(t Timing) bool {
+	return time.Since(l.raft.LastContact()) > silence*t.Heartbeat/10
+}
+
+// leaderless tells whether raft neither leads nor follows a leader.
+func (l *leadership) leaderless() bool {
+	_, id := l.raft.LeaderWithID()
+	return id == ""
 }
 
 func (l *leadership) leads() bool { return l.raft.State() == raft.Leader }

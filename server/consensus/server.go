@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/slowness"
 )
 
 // Server is one running server of the Raft group. What its methods do is in the parts that it holds.
@@ -18,6 +20,7 @@ type Server struct {
 	self  *serverID // set by Open, before anything that others can reach
 
 	engine engine
+	syncs  slowness.Waits // of the log
 
 	// The parts that need a running raft; nil if Open has failed before. They are complete once assembled is true.
 	assembled  atomic.Bool
@@ -28,6 +31,7 @@ type Server struct {
 	auditor    *auditor
 	handover   *handover
 	detector   *leaderFailureDetector
+	elections  *electionMeter
 }
 
 // Status describes a server at one moment.
@@ -46,7 +50,15 @@ type Status struct {
 	Digest   string
 	// Store tells how full the store is.
 	Store fsm.Stats
+	// HeartbeatTimeout is the present one. Elections counts the new leaders that this server has seen within
+	// ElectionWindow, and Syncs sums up the recent small writes to its log.
+	HeartbeatTimeout time.Duration
+	Elections        int
+	Syncs            slowness.Summary
 }
+
+// HeartbeatTimeout returns the present heartbeat timeout: Timing.Heartbeat, or more after a false alarm on any server.
+func (s *Server) HeartbeatTimeout() time.Duration { return s.cfg.timers.now().Heartbeat }
 
 // Status returns the present state.
 func (s *Server) Status() Status {
@@ -64,6 +76,10 @@ func (s *Server) Status() Status {
 		Revision:     view.Revision(),
 		Digest:       view.Digest(),
 		Store:        s.store.Stats(),
+
+		HeartbeatTimeout: s.HeartbeatTimeout(),
+		Elections:        s.elections.count(),
+		Syncs:            s.syncs.Summary(),
 	}
 }
 
@@ -109,21 +125,6 @@ func (s *Server) TransferLeadership(ctx context.Context) error {
 		return nil
 	}
 	return s.handover.anybody(ctx)
-}
-
-// evadeDisk gives leadership away while a write of this server hangs: the others need not wait until it is given up.
-func (s *Server) evadeDisk() {
-	s.cfg.Log.Warn("the disk is slow", "a write takes longer than", s.cfg.Timing.SlowDisk)
-	if !s.assembled.Load() || !s.leadership.leads() {
-		return
-	}
-	s.life.spawn(func() {
-		ctx, cancel := s.life.bounded(context.Background())
-		defer cancel()
-		if err := s.handover.evade(ctx); err != nil {
-			s.cfg.Log.Warn("no other server can lead instead", "error", err)
-		}
-	})
 }
 
 // Close hands leadership to another server if it can, and stops. It joins every goroutine; ctx bounds how long it

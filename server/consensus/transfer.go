@@ -48,7 +48,7 @@ func (h *handover) named(ctx context.Context, name string) error {
 
 // known waits until this server knows who leads instead, for an election time at most.
 func (h *handover) known(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, h.leadership.cfg.Timing.Election)
+	ctx, cancel := context.WithTimeout(ctx, h.leadership.cfg.timers.now().Election)
 	defer cancel()
 	for {
 		changed := h.leadership.changed.wait()

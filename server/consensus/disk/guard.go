@@ -19,12 +19,13 @@ type Guard struct {
 
 // Watch tells what to do about writes that take too long, or fail.
 type Watch struct {
-	// Slow is how long a write may take before OnSlow is called, which must not block for long. It is called once for
-	// each such write; nil does nothing.
-	Slow   time.Duration
+	// Limits returns how long a write may take before OnSlow is called, and before Fatal is.
+	Limits func() (slow, dead time.Duration)
+	// OnSlow is called once for each slow write, and must not block for long. It may be nil.
 	OnSlow func()
-	// Dead is how long a write may take before Fatal is called. A write that fails is fatal too.
-	Dead  time.Duration
+	// Wrote is called after each successful write. A small write shows the disk's latency. It may be nil.
+	Wrote func(took time.Duration, small bool)
+	// Fatal is also called for a write that fails.
 	Fatal func(error)
 }
 
@@ -33,18 +34,21 @@ func NewGuard(s Storage, w Watch) *Guard {
 	return &Guard{LogStore: s.Log, StableStore: s.Stable, watch: w}
 }
 
-// lastChance is the part of Dead, at its end, that is timed for itself: a process that was stopped for long, with its timers,
+// lastChance is the part of a limit, at its end, that is timed for itself: a process that was stopped for long, with its timers,
 // finds the first one over when it goes on, and its disk may have been well.
 const lastChance = 10
 
-// dead calls Fatal unless it is stopped in time.
-func (w Watch) dead(what string) (stop func()) {
+// smallWrite is the most bytes of a write whose time depends on the sync and not on the throughput.
+const smallWrite = 256 << 10
+
+// after calls late unless it is stopped within limit.
+func after(limit time.Duration, late func()) (stop func()) {
 	done := make(chan struct{})
-	timer := time.AfterFunc(w.Dead-w.Dead/lastChance, func() {
+	timer := time.AfterFunc(limit-limit/lastChance, func() {
 		select {
 		case <-done:
-		case <-time.After(w.Dead / lastChance):
-			w.Fatal(fmt.Errorf("%s: the disk has not answered for %v", what, w.Dead))
+		case <-time.After(limit / lastChance):
+			late()
 		}
 	})
 	return func() {
@@ -53,17 +57,21 @@ func (w Watch) dead(what string) (stop func()) {
 	}
 }
 
-func (g *Guard) write(what string, do func() error) error {
+func (g *Guard) write(what string, small bool, do func() error) error {
 	if seededbugs.On(seededbugs.VoteNotPersisted) && strings.Contains(what, "LastVote") {
 		return nil
 	}
-	defer g.watch.dead(what)()
+	slow, dead := g.watch.Limits()
+	defer after(dead, func() { g.watch.Fatal(fmt.Errorf("%s: the disk has not answered for %v", what, dead)) })()
 	if g.watch.OnSlow != nil {
-		defer time.AfterFunc(g.watch.Slow, g.watch.OnSlow).Stop()
+		defer after(slow, g.watch.OnSlow)()
 	}
+	began := time.Now()
 	err := do()
 	if err != nil {
 		g.watch.Fatal(fmt.Errorf("%s: %w", what, err))
+	} else if g.watch.Wrote != nil {
+		g.watch.Wrote(time.Since(began), small)
 	}
 	return err
 }
@@ -73,20 +81,24 @@ func (g *Guard) StoreLog(l *raft.Log) error { return g.StoreLogs([]*raft.Log{l})
 
 // StoreLogs implements raft.LogStore.
 func (g *Guard) StoreLogs(logs []*raft.Log) error {
-	return g.write("append to the log", func() error { return g.LogStore.StoreLogs(logs) })
+	size := 0
+	for _, l := range logs {
+		size += len(l.Data)
+	}
+	return g.write("append to the log", size <= smallWrite, func() error { return g.LogStore.StoreLogs(logs) })
 }
 
 // DeleteRange implements raft.LogStore.
 func (g *Guard) DeleteRange(from, to uint64) error {
-	return g.write("cut the log", func() error { return g.LogStore.DeleteRange(from, to) })
+	return g.write("cut the log", false, func() error { return g.LogStore.DeleteRange(from, to) })
 }
 
 // Set implements raft.StableStore.
 func (g *Guard) Set(key, value []byte) error {
-	return g.write("store "+string(key), func() error { return g.StableStore.Set(key, value) })
+	return g.write("store "+string(key), true, func() error { return g.StableStore.Set(key, value) })
 }
 
 // SetUint64 implements raft.StableStore.
 func (g *Guard) SetUint64(key []byte, value uint64) error {
-	return g.write("store "+string(key), func() error { return g.StableStore.SetUint64(key, value) })
+	return g.write("store "+string(key), true, func() error { return g.StableStore.SetUint64(key, value) })
 }

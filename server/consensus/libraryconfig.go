@@ -1,0 +1,50 @@
+package consensus
+
+import (
+	"errors"
+	"reflect"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/internal/seededbugs"
+)
+
+// libraryConfig changes the timeouts of a running raft. ReloadConfig leaves out the leader's lease, so a leader would
+// step down after each stall, however patient its followers are. The library reads the lease anew for each check. This
+// type stores the configuration as ReloadConfig does, through two unexported fields.
+type libraryConfig struct {
+	reload *sync.Mutex
+	value  *atomic.Value // holds a raft.Config
+}
+
+func configOf(r *raft.Raft) (*libraryConfig, error) {
+	c := &libraryConfig{reload: fieldOf[sync.Mutex](r, "confReloadMu"), value: fieldOf[atomic.Value](r, "conf")}
+	if c.reload != nil && c.value != nil {
+		if _, ok := c.value.Load().(raft.Config); ok {
+			return c, nil
+		}
+	}
+	return nil, errors.New("this version of hashicorp/raft stores its configuration differently: build with the version in go.mod")
+}
+
+// fieldOf returns nil if raft has no field of that name and type.
+func fieldOf[T any](r *raft.Raft, name string) *T {
+	field := reflect.ValueOf(r).Elem().FieldByName(name)
+	if !field.IsValid() || field.Type() != reflect.TypeFor[T]() {
+		return nil
+	}
+	return (*T)(field.Addr().UnsafePointer())
+}
+
+func (c *libraryConfig) setTimeouts(t Timing) {
+	c.reload.Lock()
+	defer c.reload.Unlock()
+	conf := c.value.Load().(raft.Config)
+	conf.HeartbeatTimeout, conf.ElectionTimeout = t.Heartbeat, t.Election
+	if !seededbugs.On(seededbugs.LeaseStaysShort) {
+		conf.LeaderLeaseTimeout = t.Lease
+	}
+	c.value.Store(conf)
+}
