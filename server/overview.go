@@ -21,7 +21,7 @@ const overviewTimeout = 2 * time.Second
 
 // overviewHandler serves the report of holt status. The API admits only users that may list all resources.
 func overviewHandler(s *server) http.Handler {
-	sites, peers, mux := siteSources(s), transport(s.client.Clone()), http.NewServeMux()
+	sites, peers, mux := siteSources(s), transport(s.client), http.NewServeMux()
 	mux.HandleFunc("GET "+overview.Path, func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), overviewTimeout)
 		defer cancel()
@@ -55,6 +55,7 @@ func describeServers(ctx context.Context, members []consensus.Observed, peers ht
 			st, ok := fetchStatus(ctx, peers, m.Address)
 			if ok {
 				out.Version, out.BackupSeconds, out.Problems = cmp.Or(st.Version, "older"), st.BackupSeconds, st.Problems
+				out.Elections = st.Elections
 			}
 			if ok && st.Backups != nil {
 				out.LastBackup, out.BackupError = st.Backups.Newest, st.Backups.Error

@@ -25,26 +25,30 @@ type status struct {
 	// Backups is nil if the server has no schedule.
 	Backups *backup.Status `json:"snapshots,omitempty"`
 	// Release c7fcd8f does not report the interval of its backups, nor its version.
-	BackupSeconds int64  `json:"snapshotIntervalSeconds,omitempty"`
-	Version       string `json:"version,omitempty"`
+	BackupSeconds int64              `json:"snapshotIntervalSeconds,omitempty"`
+	Version       string             `json:"version,omitempty"`
+	Elections     overview.Elections `json:"elections"`
 	// Problems appear in holt status under this server's name. Release 5369ff2 reports none.
 	Problems []overview.OwnProblem `json:"problems,omitempty"`
 }
 
-func statusOf(cfg *Config, raft *consensus.Server, keys *keyring.Manager, b backups, vip *virtualIP) status {
-	st := raft.Status()
+func statusOf(s *server) status {
+	st := s.raft.Status()
 	out := status{Name: st.Name, Role: st.Role, Voter: st.Voter, Leader: st.Leader, Term: st.Term, CommitIndex: st.CommitIndex,
-		AppliedIndex: st.AppliedIndex, Revision: st.Revision, Digest: st.Digest, Backups: b.status(),
-		BackupSeconds: int64(cfg.SnapshotInterval.Seconds()), Version: cfg.Version}
-	if use, err := keys.Use(); err == nil {
+		AppliedIndex: st.AppliedIndex, Revision: st.Revision, Digest: st.Digest, Backups: s.backups.status(),
+		BackupSeconds: int64(s.cfg.SnapshotInterval.Seconds()), Version: s.cfg.Version}
+	out.Elections = overview.Elections{Count: st.Elections, WindowSeconds: int64(consensus.ElectionWindow.Seconds()),
+		HeartbeatMillis: st.HeartbeatTimeout.Milliseconds(), ConfiguredMillis: s.cfg.HeartbeatTimeout.Milliseconds()}
+	if use, err := s.keyring.Use(); err == nil {
 		out.Keys = &use
 	}
-	out.Problems = slices.Concat[[]overview.OwnProblem](
+	out.Problems = slices.Concat(
 		// Each line is one source of problems. A source must answer at once.
-		vip.problems(cfg.VirtualIP),
-		b.problems(st.Leader == st.Name),
-		startProblems(raft),
-		capacityProblems(raft),
+		s.speed.problems(s.cfg, s.raft, st.Syncs),
+		s.virtualIP.problems(s.cfg.VirtualIP),
+		s.backups.problems(st.Leader == st.Name),
+		startProblems(s.raft),
+		capacityProblems(s.raft),
 	)
 	return out
 }

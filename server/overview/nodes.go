@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/slowness"
 	"github.com/holt-project/holt/server/quota"
 )
 
@@ -73,6 +74,11 @@ func checkNodes(r *Report, in Input) {
 		}
 		if len(short) > 0 {
 			r.add(severity, "", object, strings.Join(short, ", "), "kubectl describe "+object)
+		}
+		for _, c := range n.Status.Conditions {
+			if c.Type == slowness.NodeCondition && c.Status == corev1.ConditionTrue {
+				r.add(Warning, "", object, c.Message, "holt check   # on "+n.Name)
+			}
 		}
 		if n.Spec.Unschedulable {
 			r.add(Warning, "", object, "is cordoned, and takes no new pods", "kubectl uncordon "+n.Name)

@@ -30,6 +30,8 @@ type Server struct {
 	S3Folder     string    `json:"s3Folder,omitempty"`
 	LastS3Backup time.Time `json:"lastS3Backup,omitzero"`
 	S3Error      string    `json:"s3Error,omitempty"`
+	// Elections is zero if the server does not tell it.
+	Elections Elections `json:"elections,omitzero"`
 	// Problems are what the server reports about itself. Build lists them as server/NAME, with all other problems.
 	Problems []OwnProblem `json:"-"`
 }
@@ -71,9 +73,10 @@ func checkServers(r *Report, in Input) {
 			if p.Severity != Error { // a newer server may know more severities
 				p.Severity = Warning
 			}
-			r.add(p.Severity, "", "server/"+s.Name, p.Reason, oneLine(p.Command, maxReason))
+			r.add(p.Severity, "", "server/"+s.Name, p.Reason, p.Command)
 		}
 	}
+	checkElections(r, in.Servers)
 	if versions := serverVersions(in.Servers); len(versions) > 1 {
 		r.add(Warning, "", "cluster", "the servers run different versions: "+tally(versions), upgradeCommand)
 	}
