@@ -51,6 +51,13 @@ func TestOrdinaryMachines(t *testing.T) {
 		{resolvers, files{"/etc/resolv.conf": "nameserver 10.43.0.10"}, Warning, "loop"},
 		{resolvers, files{"/etc/resolv.conf": "nameserver 127.0.0.53"}, Warning, "nothing listens"},
 		{configuration, files{"/proc/sys/kernel/hostname": "my_box"}, Warning, "my_box"},
+		{cpu, files{"/proc/stat": "cpu 900 0 90 9000 0 0 0 10\ncpu0 900 0 90 9000 0 0 0 10", "/proc/pressure/cpu": "some avg10=90.00 avg60=20.00",
+			"/proc/loadavg": "9.00", "/proc/0/cgroup": "0::/a", "/sys/fs/cgroup/a/cpu.stat": "nr_periods 100\nnr_throttled 3"}, "", ""},
+		{cpu, files{"/proc/stat": "cpu 600 0 100 9000 0 0 0 300"}, Warning, "stolen 30%"},
+		{cpu, files{"/proc/pressure/cpu": "some avg10=0.00 avg60=75.20 avg300=1.00 total=1"}, Warning, "75%"},
+		{cpu, files{"/proc/loadavg": "9.00 1.00 1.00 1/2 3"}, Warning, "9.00"},
+		{cpu, files{"/proc/0/cgroup": "0::/a/b", "/sys/fs/cgroup/a/cpu.stat": "nr_periods 100\nnr_throttled 60"}, Warning, "60%"},
+		{cpu, files{"/proc/0/cgroup": "2:cpu,cpuacct:/a", "/sys/fs/cgroup/cpu,cpuacct/a/cpu.stat": "nr_periods 10\nnr_throttled 4"}, Warning, "40%"},
 		{disk(unix.Statfs_t{Flags: unix.ST_NOEXEC}), nil, Failure, "noexec"},
 		{disk(unix.Statfs_t{Bsize: 1 << 30, Blocks: 100, Bfree: 9, Bavail: 9}), nil, Warning, "9%"},
 	} {

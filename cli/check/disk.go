@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/slowness"
 )
 
 const (
@@ -39,7 +40,7 @@ func disks(c *checker) {
 		if r.Name != machine.Server {
 			continue
 		}
-		const remedy = "put the server's --data-dir on a local SSD"
+		const remedy = slowness.SyncRemedy
 		switch took, err := syncLatency(dir); {
 		case err != nil:
 			c.add(Warning, fmt.Sprintf("the sync latency in %s is not known: %v", dir, err), remedy)
