@@ -1,0 +1,98 @@
+package e2e
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/server/overview"
+)
+
+const (
+	// starvedEnv says how long TestStarvedServers lasts, such as 10m. The test is skipped without it.
+	starvedEnv = "HOLT_STARVED_FOR"
+	// starvedPercentEnv names another share of a core than 5.
+	starvedPercentEnv = "HOLT_STARVED_PERCENT"
+)
+
+// TestStarvedServers gives each server 5% of a core. Each second it sends one write, and asks all servers who leads.
+func TestStarvedServers(t *testing.T) {
+	if os.Getenv(starvedEnv) == "" {
+		t.Skip("set " + starvedEnv + "=10m to run it")
+	}
+	length, err := time.ParseDuration(os.Getenv(starvedEnv))
+	must(t, err)
+	percent, err := strconv.Atoi(cmp.Or(os.Getenv(starvedPercentEnv), "5"))
+	must(t, err)
+	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1})
+	before, err := c.AwaitSameState(within(t, bound))
+	must(t, err)
+	limit := func(percent int) {
+		for _, s := range c.Servers() {
+			must(t, localcluster.LimitCPU(c.Local, s.Name, percent))
+		}
+	}
+	limit(percent)
+
+	var wg sync.WaitGroup
+	var led, written atomic.Int64
+	seconds := int64(length.Seconds())
+	for i := range seconds {
+		wg.Go(func() {
+			if someServerLeads(t.Context(), c) {
+				led.Add(1)
+			}
+		})
+		wg.Go(func() {
+			if harness.WriteConfigMap(t.Context(), c.API, "default", fmt.Sprint("starved-", i)) == nil {
+				written.Add(1)
+			}
+		})
+		time.Sleep(time.Second)
+	}
+	wg.Wait()
+	limit(0)
+
+	var report overview.Report
+	must(t, c.API.Do(within(t, bound), client.Request{Method: http.MethodGet, Path: overview.Path}, &report))
+	for _, p := range report.Problems {
+		t.Logf("%s: %s", p.Object, p.Reason)
+	}
+	after, err := c.AwaitSameState(within(t, bound))
+	must(t, err)
+	elections := after.Term - before.Term
+	t.Logf("in %d s: %d elections, a leader in %d s, %d writes acknowledged within a second", seconds, elections, led.Load(), written.Load())
+	if elections > 5 || 100*led.Load() < 95*seconds {
+		t.Error("want at most 5 elections, and a leader for 95% of the time")
+	}
+	slowCPU := func(p overview.Problem) bool { return strings.HasPrefix(p.Reason, "slow CPU") }
+	if 100*written.Load() < 90*seconds && !slices.ContainsFunc(report.Problems, slowCPU) {
+		t.Error("writes are slow, and holt status does not name the slow CPU")
+	}
+}
+
+func someServerLeads(ctx context.Context, c *harness.Cluster) bool {
+	var wg sync.WaitGroup
+	var leads atomic.Bool
+	for _, server := range c.Servers() {
+		wg.Go(func() {
+			if s, err := c.Status(ctx, server.Name); err == nil && s.Role == "leader" {
+				leads.Store(true)
+			}
+		})
+	}
+	wg.Wait()
+	return leads.Load()
+}
