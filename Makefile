@@ -312,7 +312,7 @@ simulate:
 		$(if $(FOR),-simulate.for=$(FOR)) $(if $(SEED),-simulate.seed=$(SEED))
 
 simulate-bugs:
-	go test -tags seededbugs ./server/consensus/simulate -count=1 -v -timeout 0 -run '^TestSeededBugs$$' \
+	go test -tags seededbugs ./server/consensus/simulate -count=1 -v -timeout 0 -run '^TestSeededBugs' \
 		$(if $(BUGS),-args -simulate.bugs=$(BUGS))
 
 # A handful that are found within seconds; the plain build's short run is among the unit tests.

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/shutdown"
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/agent/stats"
+	"github.com/holt-project/holt/internal/slowness"
 )
 
 // allocatable is what pods may take of the node's capacity: what is reserved, and what has to stay free, is taken off.
@@ -42,6 +43,8 @@ type nodeHealth struct {
 	eviction *eviction.Manager
 	shutdown *shutdown.Manager
 	proxy    *proxy.Proxy
+	cpu      slowness.CPU
+	slow     slowness.Condition
 }
 
 // newShutdown makes what asks for the agent's pods only once it runs.
@@ -86,6 +89,7 @@ func (h *nodeHealth) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { h.meter.Run(ctx) })
+	wg.Go(func() { h.cpu.Run(ctx) })
 	wg.Go(func() { h.eviction.Run(ctx) })
 	wg.Go(func() { h.shutdown.Run(ctx) })
 	wg.Go(func() { h.shutdown.Follow(ctx) })
@@ -104,5 +108,5 @@ func (h *nodeHealth) admit(pod *corev1.Pod) (reason, message string) {
 
 // status returns the conditions that the Node reports.
 func (h *nodeHealth) status() node.Health {
-	return node.Health{Pressures: h.eviction.Conditions(), NotReady: h.shutdown.NotReady()}
+	return node.Health{Pressures: h.eviction.Conditions(), NotReady: h.shutdown.NotReady(), Slow: h.slow.Message(h.cpu.Delays())}
 }

@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/gossip"
@@ -75,6 +76,7 @@ type server struct {
 	keyring *keyring.Manager
 	backups backups
 
+	speed     machineSpeed
 	virtualIP virtualIP
 	// admission checks the writes of clients and of controllers.
 	admission     admission.Chain
@@ -231,6 +233,7 @@ func (s *server) serve(ctx context.Context) error {
 	wg.Go(func() { s.aggregation.metrics.Run(running) })
 	wg.Go(func() { s.sites.Run(running) })
 	wg.Go(func() { s.oidc.Run(running) })
+	wg.Go(func() { s.speed.cpu.Run(running) })
 	wg.Go(func() { retireKinds(running) })
 	wg.Go(func() { memory.New().Run(running) })
 	wg.Go(func() { logCapacity(running, s.raft, s.cfg.Log) })
@@ -277,7 +280,7 @@ func (s *server) handler() (http.Handler, error) {
 		join.PathJoin:    http.HandlerFunc(joins.Join),
 		join.PathRenew:   http.HandlerFunc(joins.Renew),
 		join.PathMembers: membersHandler(s.raft, removedServers{s.store, s.raft, s.createOp}, transport(s.client), s.cfg.Log),
-		join.PathStatus:  membership.Status(func() status { return statusOf(s.cfg, s.raft, s.keyring, s.backups, &s.virtualIP) }),
+		join.PathStatus:  membership.Status(func() status { return statusOf(s) }),
 		keyring.PathKeys: s.keyring.Handler(),
 	}
 	extra[api.PathWhy] = explainPods(state{s.store, s.raft})
@@ -314,14 +317,12 @@ func (s *server) handler() (http.Handler, error) {
 	return handler, s.observability.register(metrics.NewState(s.store, s.kinds, s.raft), handler.Load)
 }
 
-// transport reaches other nodes with this server's certificate. A peer that does not answer pings is given up.
+// transport reaches other nodes with this server's certificate. A peer that does not answer pings is given up, and
+// the timeouts grow for a slow one.
 func transport(c *tls.Config) *http.Transport {
-	return &http.Transport{
-		TLSClientConfig: c, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 2 * time.Second,
-		DialContext: (&net.Dialer{Timeout: 2 * time.Second}).DialContext,
-		// A log comes in as few frames as it can: each costs its sender a goroutine and a system call.
-		HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: time.Second, MaxReadFrameSize: 256 << 10},
-	}
+	t := client.NewTransport(c, 2*time.Second)
+	t.HTTP2.MaxReadFrameSize = 256 << 10 // a log comes in few frames: each costs its sender a goroutine and a system call
+	return t
 }
 
 // state is the local store together with the way to bring it up to date.

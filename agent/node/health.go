@@ -13,6 +13,8 @@ type Health struct {
 	Pressures []corev1.NodeConditionType
 	// NotReady is why the node takes no pods; empty if it does.
 	NotReady string
+	// Slow is the message of the condition of a slow CPU; empty if the CPU is fast.
+	Slow string
 }
 
 // pressures are the conditions in the kubelet's words, which people and programs search for.
@@ -38,6 +40,7 @@ func (h Health) tell(s *corev1.NodeStatus, now metav1.Time) {
 			set(s, p.condition, corev1.ConditionFalse, p.plenty, p.fine, now)
 		}
 	}
+	tellSlow(s, h.Slow, now)
 	if h.NotReady != "" {
 		set(s, corev1.NodeReady, corev1.ConditionFalse, "KubeletNotReady", h.NotReady, now)
 		return

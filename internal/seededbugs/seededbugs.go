@@ -33,6 +33,8 @@ const (
 	SnapshotByCountOnly
 	CutBeyondSnapshot
 	LogCutBehindTransfer
+	LeaseStaysShort
+	DeathIsFalseAlarm
 
 	// In server/consensus/disk, and in the disks of the simulator.
 	VoteNotPersisted
@@ -72,6 +74,8 @@ var All = []struct {
 	{SnapshotByCountOnly, "snapshot-by-count-only", "the bytes of the log cause no snapshot", false},
 	{CutBeyondSnapshot, "cut-beyond-snapshot", "the log is cut by its bytes, whether a snapshot holds the entries or not", false},
 	{LogCutBehindTransfer, "log-cut-behind-transfer", "the log is cut behind a snapshot that is still on its way", false},
+	{LeaseStaysShort, "lease-stays-short", "the leader's lease does not grow with the other timeouts", true},
+	{DeathIsFalseAlarm, "death-is-false-alarm", "the timeouts grow after followers were restarted", true},
 	{VoteNotPersisted, "vote-not-persisted", "a vote is not written", false},
 	{AckBeforeSync, "ack-before-sync", "an entry is acknowledged before it is synced", false},
 	{TruncationNotSynced, "truncation-not-synced", "a cut of the log's end is not synced", false},

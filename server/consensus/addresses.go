@@ -95,7 +95,7 @@ func (s *Server) Locate(ctx context.Context, id, address string) {
 
 // answers reports whether the server answers at its address under its ID.
 func (m *membership) answers(ctx context.Context, s raft.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout(m.leadership))
 	defer cancel()
 	a, err := m.peers.ask(ctx, string(s.Address), askState)
 	return err == nil && a.ID == string(s.ID)

@@ -39,6 +39,9 @@
 //	proposer               queues writes and turns them into entries
 //	handover               transfers leadership
 //	leaderFailureDetector  notices that the leader's process has ended
+//	silenceMeter           raises the timeouts after a false alarm
+//	electionMeter          counts elections, and raises the timeouts if they fail
+//	timersExchange         adopts the timeouts of other servers
 //	answerer               answers other servers
 //	auditor                compares digests with other servers
 //

@@ -26,10 +26,8 @@ type engine struct {
 }
 
 // protect wraps the storage in the write watchdog and the encryption.
-func (e *engine) protect(onSlow func()) {
-	guard := disk.NewGuard(e.storage, disk.Watch{
-		Slow: e.cfg.Timing.SlowDisk, OnSlow: onSlow, Dead: e.cfg.Timing.Disk, Fatal: e.cfg.Fatal,
-	})
+func (e *engine) protect(watch disk.Watch) {
+	guard := disk.NewGuard(e.storage, watch)
 	e.storage.Log, e.storage.Stable = guard, guard
 	if e.cfg.Keys != nil {
 		e.sealed = disk.Seal(e.storage, e.cfg.Keys, e.cfg.Cluster)

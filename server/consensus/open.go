@@ -51,7 +51,7 @@ func (s *Server) open() error {
 	if err := claim(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {
 		return err
 	}
-	s.engine.protect(s.evadeDisk)
+	s.engine.protect(diskWatch(s))
 	if err := inQuarantine(s.cfg.DataDir); err != nil {
 		return err
 	}
@@ -95,6 +95,9 @@ func (s *Server) openRaft(logs *sizedLog, log hclog.Logger) error {
 	machine.running.Store(true)
 	s.engine.compact(s.life.ctx, machine, logs)
 	questions = s.assemble(logs)
+	if err := adaptTimers(s, questions); err != nil {
+		return err
+	}
 	s.assembled.Store(true)
 	s.auditor = &auditor{cfg: s.cfg, life: s.life, members: s.members, store: s.store, digests: machine.digests}
 	close(ready)

@@ -79,7 +79,8 @@ func TestRequests(t *testing.T) {
 type member struct{}
 
 func (member) Status() consensus.Status {
-	return consensus.Status{Role: "leader", Voter: true, Leader: "a", Term: 7, CommitIndex: 12, AppliedIndex: 11}
+	return consensus.Status{Role: "leader", Voter: true, Leader: "a", Term: 7, CommitIndex: 12, AppliedIndex: 11,
+		HeartbeatTimeout: 1600 * time.Millisecond}
 }
 
 func TestState(t *testing.T) {
@@ -109,7 +110,7 @@ func TestState(t *testing.T) {
 	}
 	wants(t, scrape(t, s),
 		`holt_raft_term 7`, `holt_raft_commit_index 12`, `holt_raft_applied_index 11`, `holt_raft_is_leader 1`, `holt_raft_has_leader 1`,
-		`holt_fsm_revision 1`, `holt_fsm_objects 1`, `holt_fsm_events 1`,
+		`holt_raft_heartbeat_timeout_seconds 1.6`, `holt_fsm_revision 1`, `holt_fsm_objects 1`, `holt_fsm_events 1`,
 		`apiserver_storage_objects{resource="configmaps"} 1`, `apiserver_storage_objects{resource="deployments.apps"} 0`,
 		`apiserver_resource_objects{group="apps",resource="deployments"} 0`,
 		`apiserver_current_inflight_requests{request_kind="mutating"} 2`, `apiserver_current_inflight_requests{request_kind="readOnly"} 1`,

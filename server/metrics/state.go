@@ -43,6 +43,7 @@ var (
 	raftLeader   = desc("holt_raft_is_leader", "Whether this server leads the group.")
 	raftVoter    = desc("holt_raft_is_voter", "Whether this server votes.")
 	raftHas      = desc("holt_raft_has_leader", "Whether this server knows a leader.")
+	raftTimeout  = desc("holt_raft_heartbeat_timeout_seconds", "Present heartbeat timeout, which grows after a false alarm.")
 	fsmRevision  = desc("holt_fsm_revision", "Number of the last change: the newest resourceVersion.")
 	fsmObjects   = desc("holt_fsm_objects", "Objects of all kinds.")
 	fsmBytes     = desc("holt_fsm_object_bytes", "Estimate of what all objects take in memory.")
@@ -58,7 +59,7 @@ var (
 // Describe is prometheus.Collector's.
 func (s *State) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{raftTerm, raftCommit, raftApplied, raftLeader, raftVoter, raftHas, fsmRevision, fsmObjects,
-		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf} {
+		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout} {
 		to <- d
 	}
 }
@@ -75,6 +76,7 @@ func (s *State) Collect(to chan<- prometheus.Metric) {
 	gauge(raftLeader, truth(raft.Role == "leader"))
 	gauge(raftVoter, truth(raft.Voter))
 	gauge(raftHas, truth(raft.Leader != ""))
+	gauge(raftTimeout, raft.HeartbeatTimeout.Seconds())
 	st := s.store.Stats()
 	gauge(fsmRevision, float64(st.Revision))
 	gauge(fsmObjects, float64(st.Objects))

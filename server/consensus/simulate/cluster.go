@@ -18,6 +18,7 @@ type cluster struct {
 	servers []*server
 	dir     string
 	trace   func(string)
+	timing  consensus.Timing
 
 	faulty context.Context // ends when the faults do
 	calm   context.CancelFunc
@@ -35,7 +36,7 @@ func source(seed uint64, part int) *rand.Rand { return rand.New(rand.NewPCG(seed
 
 func newCluster(o Options) *cluster {
 	c := &cluster{net: newNetwork(source(o.Seed, 1)), history: newHistory(), dir: o.Dir, trace: o.Trace,
-		rng: source(o.Seed, 2), faults: map[string]int{}}
+		rng: source(o.Seed, 2), faults: map[string]int{}, timing: timingOf(o.Seed)}
 	c.faulty, c.calm = context.WithCancel(context.Background())
 	for i := range o.Servers {
 		c.servers = append(c.servers, newServer(c, i, source(o.Seed, 100+i)))

@@ -29,14 +29,11 @@ type process struct {
 	wg     sync.WaitGroup    // what runs on member
 }
 
-// timing is that of a release, but for two values that only cost wake-ups in an idle moment or time at the end.
-var timing = consensus.Timing{Commit: 200 * time.Millisecond, Request: 5 * time.Second}
-
 func (p *process) config() consensus.Config {
 	s := p.server
 	cfg := consensus.Config{
 		Name: s.name, Address: s.address, Cluster: "simulated", DataDir: s.dir, Bootstrap: s.first,
-		Transport: p.host, Storage: s.platter.mount(p.dead).storage, Timing: timing,
+		Transport: p.host, Storage: s.platter.mount(p.dead).storage, Timing: s.cluster.timing,
 		Bytes: bounds, SnapshotInterval: snapshotInterval,
 		Log: slog.New(slog.DiscardHandler), Fatal: p.fatal,
 	}
