@@ -1,23 +1,17 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"hash/crc32"
-	"maps"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
-	"syscall"
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/holt-project/holt/e2e/debianimage"
 	"github.com/holt-project/holt/internal/ociarchive"
 )
 
@@ -33,14 +27,6 @@ func pack(ctx context.Context, suite string) (string, error) {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return "", err
 	}
-	lock, err := os.Open(folder)
-	if err != nil {
-		return "", err
-	}
-	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil { // other runs share the folder
-		return "", fmt.Errorf("locking %s: %w", folder, err)
-	}
 	names, err := wanted(ctx, suite)
 	if err != nil {
 		return "", err
@@ -55,7 +41,7 @@ func pack(ctx context.Context, suite string) (string, error) {
 			continue
 		}
 		file := filepath.Join(folder, strings.NewReplacer("/", "_", ":", "_").Replace(name)+".tar")
-		if err := refresh(file, ociarchive.Spec{Name: name, Layers: r.layers, Config: r.config}); err != nil {
+		if err := debianimage.Refresh(file, ociarchive.Spec{Name: name, Layers: r.layers, Config: r.config}); err != nil {
 			return "", err
 		}
 	}
@@ -80,47 +66,6 @@ func repository(name string) string {
 	repo, _, _ := strings.Cut(path.Base(name), ":")
 	return repo
 }
-
-// refresh writes an archive, unless it was written from the same spec and the same source files.
-func refresh(file string, spec ociarchive.Spec) error {
-	want, err := fingerprint(spec)
-	if err != nil {
-		return err
-	}
-	note := hidden(file) + ".fingerprint"
-	got, _ := os.ReadFile(note) // without the note the archive is written again
-	if _, err := os.Stat(file); err == nil && bytes.Equal(got, want) {
-		return nil
-	}
-	if err := write(file, spec); err != nil {
-		return err
-	}
-	return os.WriteFile(note, want, 0o644)
-}
-
-// fingerprint is a hash of a spec and of the content of its source files.
-func fingerprint(spec ociarchive.Spec) ([]byte, error) {
-	hash := crc32.NewIEEE()
-	if err := json.NewEncoder(hash).Encode(spec); err != nil {
-		return nil, err
-	}
-	for _, layer := range spec.Layers {
-		for _, name := range slices.Sorted(maps.Keys(layer)) {
-			if layer[name].Source == "" {
-				continue
-			}
-			data, err := os.ReadFile(layer[name].Source)
-			if err != nil {
-				return nil, fmt.Errorf("%w; run make suite", err)
-			}
-			hash.Write(data)
-		}
-	}
-	return hash.Sum(nil), nil
-}
-
-// hidden puts a dot before a file's name. Agents skip such files when they import a folder.
-func hidden(file string) string { return filepath.Join(filepath.Dir(file), "."+filepath.Base(file)) }
 
 // recipes are by the image's repository.
 func recipes(suite string) (map[string]recipe, error) {
@@ -214,17 +159,4 @@ func webServer(base ociarchive.Layer) recipe {
 			root + "/index.html": {Data: []byte("<html><body><h1>It works!</h1></body></html>\n")},
 		}},
 	}
-}
-
-// write replaces an archive at once.
-func write(file string, spec ociarchive.Spec) (err error) {
-	tmp := hidden(file)
-	f, err := os.Create(tmp)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(ociarchive.Write(f, spec), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(tmp))
-	}
-	return os.Rename(tmp, file)
 }

@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 
+	"github.com/holt-project/holt/e2e/debianimage"
 	"github.com/holt-project/holt/internal/ociarchive"
 )
 
@@ -79,87 +78,19 @@ func mustBeStatic(program string) error {
 	return nil
 }
 
-// libraryFolders are where Debian's loader looks, for 64-bit machines.
-var libraryFolders = []string{
-	"/lib/x86_64-linux-gnu", "/usr/lib/x86_64-linux-gnu", "/lib/aarch64-linux-gnu", "/usr/lib/aarch64-linux-gnu",
-}
-
-// programFolders are where Debian's packages put programs. PATH may lead to other builds.
-var programFolders = []string{"/usr/bin", "/usr/sbin", "/bin", "/sbin"}
-
 // debianLayers returns a small Debian, and a layer on top of it with the network programs.
 func debianLayers() (base, network ociarchive.Layer, err error) {
 	base = skeleton()
 	base["/bin"], base["/sbin"] = ociarchive.File{Link: "usr/bin"}, ociarchive.File{Link: "usr/bin"}
 	// The tests are written for Alpine's shell. Unlike dash, bash accepts its extensions and passes on names such as data-1.
 	base["/usr/bin/sh"] = ociarchive.File{Link: "bash"}
-	if err := addPrograms(base, basePrograms); err != nil {
+	if err := debianimage.AddPrograms(base, basePrograms); err != nil {
 		return nil, nil, err
 	}
 	network = ociarchive.Layer{"/usr/bin/nc": {Link: "nc.openbsd"}}
-	if err := addPrograms(network, networkPrograms); err != nil {
+	if err := debianimage.AddPrograms(network, networkPrograms); err != nil {
 		return nil, nil, err
 	}
 	maps.DeleteFunc(network, func(name string, _ ociarchive.File) bool { return base[name].Source != "" })
 	return base, network, nil
-}
-
-// addPrograms adds programs of this machine, with the libraries that they load.
-func addPrograms(layer ociarchive.Layer, names string) error {
-	for name := range strings.FieldsSeq(names) {
-		file, err := find(programFolders, name)
-		if err != nil {
-			return fmt.Errorf("%w; make suite installs it", err)
-		}
-		layer["/usr/bin/"+name] = ociarchive.File{Source: file, Mode: 0o755}
-		if err := addLibraries(layer, file); err != nil {
-			return fmt.Errorf("the libraries of %s: %w", file, err)
-		}
-	}
-	return nil
-}
-
-// addLibraries adds the loader and the libraries of a program, and theirs in turn.
-func addLibraries(layer ociarchive.Layer, program string) error {
-	f, err := elf.Open(program)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	libraries, err := f.ImportedLibraries()
-	if err != nil {
-		return err
-	}
-	if section := f.Section(".interp"); section != nil {
-		loader, err := section.Data()
-		if err != nil {
-			return err
-		}
-		name := strings.TrimRight(string(loader), "\x00")
-		layer[name] = ociarchive.File{Source: name, Mode: 0o755}
-	}
-	for _, library := range libraries {
-		file, err := find(libraryFolders, library)
-		if err != nil {
-			return fmt.Errorf("%s: %w", program, err)
-		}
-		if _, ok := layer[file]; ok {
-			continue
-		}
-		layer[file] = ociarchive.File{Source: file, Mode: 0o755}
-		if err := addLibraries(layer, file); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func find(folders []string, name string) (string, error) {
-	for _, folder := range folders {
-		file := filepath.Join(folder, name)
-		if _, err := os.Stat(file); err == nil {
-			return file, nil
-		}
-	}
-	return "", fmt.Errorf("%s: %w", name, os.ErrNotExist)
 }
