@@ -42,7 +42,7 @@ func StartWriter(ctx context.Context, c *client.Client, namespace, prefix string
 				err := writeConfigMap(ctx, c, namespace, name, writeTimeout)
 				w.record(name, err)
 				if err != nil {
-					pause(ctx, awaitPause)
+					Sleep(ctx, awaitPause)
 				}
 			}
 		})
@@ -63,15 +63,6 @@ func writeConfigMap(ctx context.Context, c *client.Client, namespace, name strin
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
 		Data:       map[string]string{"written": name},
 	})
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 func (w *Writer) record(name string, err error) {

@@ -82,31 +82,20 @@ func (i *Injector) Ended() []End {
 // Carry carries out one step and undoes it, also when ctx ends: then the faults end early. The error says what could
 // not be undone.
 func (i *Injector) Carry(ctx context.Context, step Step) error {
-	if !sleep(ctx, step.Calm) {
+	if !harness.Sleep(ctx, step.Calm) {
 		return nil
 	}
 	i.log.Info("faults", "step", step.String())
 	var striking sync.WaitGroup
 	for _, f := range step.Faults {
 		striking.Go(func() {
-			if sleep(ctx, f.After) {
+			if harness.Sleep(ctx, f.After) {
 				i.strike(ctx, f)
 			}
 		})
 	}
 	striking.Wait()
 	return i.restore(context.WithoutCancel(ctx))
-}
-
-// sleep is false if ctx ended before.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // strike lets one fault happen and last. Faults of one step may conflict: a fault is skipped if another fault
@@ -124,7 +113,7 @@ func (i *Injector) strike(ctx context.Context, f Fault) {
 		i.counts[f.Kind]++
 		i.mu.Unlock()
 	}
-	sleep(ctx, f.Hold)
+	harness.Sleep(ctx, f.Hold)
 	if heal == nil {
 		return
 	}
@@ -240,7 +229,7 @@ func (i *Injector) restore(ctx context.Context) error {
 	defer cancel()
 	failures := []error{i.disk.Empty()}
 	for _, s := range i.servers {
-		failures = append(failures, i.cluster.Local.Resume(ctx, s.Name), i.cluster.Local.Heal(ctx, s.Name), clearLinks(s.NetNS))
+		failures = append(failures, i.cluster.Local.Resume(ctx, s.Name), i.cluster.Local.Heal(ctx, s.Name), harness.ClearDrops(s.NetNS))
 	}
 	return errors.Join(append(failures, i.Revive(ctx))...)
 }
@@ -270,11 +259,11 @@ func (i *Injector) note(name string) {
 	if i.down[name] {
 		return
 	}
-	i.ended = append(i.ended, newEnd(name, i.cluster.Local.LogFile(name)))
+	i.ended = append(i.ended, NewEnd(name, i.cluster.Local.LogFile(name)))
 }
 
-// newEnd reads what a server said last. Of one that ended clearly the reason says enough.
-func newEnd(server, file string) End {
+// NewEnd reads what a server said last. Of one that ended clearly the reason says enough.
+func NewEnd(server, file string) End {
 	const most = 20
 	data, err := os.ReadFile(file)
 	if err != nil {
