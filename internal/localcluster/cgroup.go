@@ -150,29 +150,40 @@ func (c cgroups) enter(path string) (birthplace *os.File, err error) {
 
 // pids lists the processes at and below path in any hierarchy, but never the calling one.
 func (c cgroups) pids(path string) ([]int, error) {
-	seen := map[int]bool{os.Getpid(): true}
 	var pids []int
 	for _, h := range c {
-		dirs, err := h.subtree(path)
+		members, err := h.members(path)
 		if err != nil {
 			return nil, err
 		}
-		for _, dir := range dirs {
-			data, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-			if err != nil && !isGone(err) {
-				return nil, err
-			}
-			for _, field := range strings.Fields(string(data)) {
-				pid, err := strconv.Atoi(field)
-				if err == nil && !seen[pid] {
-					seen[pid] = true
-					pids = append(pids, pid)
-				}
-			}
+		for _, group := range members {
+			pids = append(pids, group...)
 		}
 	}
 	slices.Sort(pids)
-	return pids, nil
+	return slices.DeleteFunc(slices.Compact(pids), func(pid int) bool { return pid == os.Getpid() }), nil
+}
+
+// members lists the processes of each cgroup at and below path, by the cgroup's folder.
+func (h hierarchy) members(path string) (map[string][]int, error) {
+	dirs, err := h.subtree(path)
+	if err != nil {
+		return nil, err
+	}
+	members := map[string][]int{}
+	for _, dir := range dirs {
+		data, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
+		if err != nil && !isGone(err) {
+			return nil, err
+		}
+		members[dir] = nil
+		for _, field := range strings.Fields(string(data)) {
+			if pid, err := strconv.Atoi(field); err == nil {
+				members[dir] = append(members[dir], pid)
+			}
+		}
+	}
+	return members, nil
 }
 
 // subtree lists path's folder and those below it, parents first; none if it is not there.

@@ -65,18 +65,14 @@ func TakeInventory() (Inventory, error) {
 
 func (inv *Inventory) addCgroups(groups cgroups) error {
 	for _, h := range groups {
-		dirs, err := h.subtree(cgroupTop)
+		members, err := h.members(cgroupTop)
 		if err != nil {
 			return err
 		}
-		for _, dir := range dirs {
+		for dir, pids := range members {
 			inv.Cgroups = append(inv.Cgroups, dir)
-			procs, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-			if err != nil && !isGone(err) {
-				return err
-			}
-			for _, pid := range strings.Fields(string(procs)) {
-				inv.Processes = append(inv.Processes, pid+" "+dir)
+			for _, pid := range pids {
+				inv.Processes = append(inv.Processes, fmt.Sprint(pid, " ", dir))
 			}
 		}
 	}

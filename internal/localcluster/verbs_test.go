@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -213,5 +215,33 @@ func TestPureCgroupV2(t *testing.T) {
 	cmd.Env = append(os.Environ(), pureV2Env+"=1", isolatedEnv+"=")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestLimitCPUCoversThePodsOfOneHost(t *testing.T) {
+	s := up(t, options())
+	pod := podPID(t, s, "agent-1")
+	groups, err := localcluster.Cgroups(s, "agent-1")
+	must(t, err)
+	if !slices.Contains(slices.Concat(slices.Collect(maps.Values(groups))...), pod) {
+		t.Errorf("the pod's process %d is not in %v", pod, groups)
+	}
+	quota := func(host string) string {
+		v1, _ := os.ReadFile(filepath.Join("/sys/fs/cgroup/cpu/holt", s.Name(), host, "cpu.cfs_quota_us"))
+		v2, _ := os.ReadFile(filepath.Join("/sys/fs/cgroup/holt", s.Name(), host, "cpu.max"))
+		return string(v1) + string(v2)
+	}
+	unlimited := quota("agent-1")
+	must(t, localcluster.LimitCPU(s, "agent-1", 5))
+	if !strings.HasPrefix(quota("agent-1"), "5000") || quota("server-1") != unlimited {
+		t.Errorf("the quotas are %q and %q", quota("agent-1"), quota("server-1"))
+	}
+	must(t, localcluster.LimitCPU(s, "agent-1", 0))
+	if got := quota("agent-1"); got != unlimited {
+		t.Errorf("the quota is %q, want %q", got, unlimited)
+	}
+	must(t, s.Kill(t.Context(), "agent-1"))
+	if err := localcluster.LimitCPU(s, "agent-1", 5); err == nil {
+		t.Error("a host without power has got a quota")
 	}
 }

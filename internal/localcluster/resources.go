@@ -1,0 +1,49 @@
+package localcluster
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+)
+
+// cpuPeriod is the kernel's default period of a CPU quota, in microseconds.
+const cpuPeriod = 100_000
+
+// LimitCPU gives all processes of a host together, pods too, so many percent of one core. 0 lifts the limit, and so
+// does a power cut.
+func LimitCPU(s *Cluster, name string, percent int) error {
+	h, err := s.host(name)
+	if err != nil {
+		return err
+	}
+	quota := strconv.Itoa(percent * cpuPeriod / 100)
+	for _, tree := range s.groups {
+		file, value := "cpu.cfs_quota_us", "-1"
+		if tree.v2 {
+			file, value = "cpu.max", "max"
+		}
+		if percent != 0 {
+			value = quota
+		}
+		file = filepath.Join(tree.mount, h.cgroup, file)
+		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
+			return os.WriteFile(file, []byte(value), 0)
+		}
+	}
+	return fmt.Errorf("%s has no cgroup with the CPU controller; start the host, or enable the controller", name)
+}
+
+// Cgroups lists the cgroups of a host by their folders, each with the IDs of its processes. A host without power has no cgroups.
+func Cgroups(s *Cluster, name string) (map[string][]int, error) {
+	h, err := s.host(name)
+	if err != nil {
+		return nil, err
+	}
+	tree, err := s.groups.freezer()
+	if err != nil {
+		return nil, err
+	}
+	return tree.members(h.cgroup)
+}
