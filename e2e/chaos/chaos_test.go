@@ -1,0 +1,91 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/localcluster"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestASeedRepeatsItsScheduleAndARoundHasEveryKind(t *testing.T) {
+	round := func(seed uint64) (steps []string) {
+		s, err := newSchedule(seed, "")
+		must(t, err)
+		seen := map[string]bool{}
+		for range kinds {
+			plans := s.next()
+			seen[plans[0].kind.name] = true
+			if len(plans) > 1 && plans[0].target == plans[1].target {
+				t.Errorf("seed %d strikes one host twice", seed)
+			}
+			for _, p := range plans {
+				steps = append(steps, fmt.Sprint(p.kind.name, p.target, p.leader, p.after, p.hold))
+			}
+		}
+		if len(seen) != len(kinds) {
+			t.Errorf("seed %d has only %v", seed, seen)
+		}
+		return steps
+	}
+	for seed := range uint64(50) {
+		if steps := round(seed); !slices.Equal(steps, round(seed)) || slices.Equal(steps, round(seed+1)) {
+			t.Errorf("seed %d does not have a schedule of its own: %v", seed, steps)
+		}
+	}
+}
+
+func TestAnUnknownKindIsRefused(t *testing.T) {
+	if _, err := parse([]string{"-only", "cut,flood"}); err == nil || !strings.Contains(err.Error(), "power cut") {
+		t.Errorf("got %v, want the list of kinds", err)
+	}
+}
+
+// TestAKilledRunLeavesNothing kills a copy of itself that has a paused host with a disk.
+func TestAKilledRunLeavesNothing(t *testing.T) {
+	const victim = "HOLT_CHAOS_VICTIM"
+	programs, err := harness.FindPrograms()
+	must(t, err)
+	if os.Getenv(victim) != "" {
+		p, err := newPlace(t.Context(), programs.Holt)
+		must(t, err)
+		c, err := harness.Up(t.Context(), programs, p.name, harness.Size{Servers: 1}, nil)
+		must(t, err)
+		_, err = newInjector(t.Context(), c, p.folder)
+		must(t, err)
+		must(t, c.Local.Pause(t.Context(), "server-1"))
+		fmt.Println(p.name)
+		_, err = io.Copy(io.Discard, os.Stdin)
+		must(t, err)
+		return
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), victim+"=1")
+	_, err = cmd.StdinPipe()
+	must(t, err)
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	lines := bufio.NewScanner(out)
+	lines.Scan()
+	name := lines.Text()
+	if _, err := localcluster.Load(name); err != nil || nothingLeft(name) == nil {
+		t.Errorf("the run has no cluster, or the check does not see it: %v", err)
+	}
+	must(t, cmd.Process.Kill())
+	_ = cmd.Wait() // it was killed
+	must(t, awaitNothingLeft(name))
+}

@@ -1,0 +1,13 @@
+// Command chaos runs real workloads on a local cluster while seeded faults follow each other. docs/proof.md has the
+// faults and the checks.
+//
+//	schedule.go    a seed -> an endless sequence of steps
+//	faults.go      the kinds of faults, and how each is made and undone
+//	workloads.go   PostgreSQL, a site, Jobs, policies and a StatefulSet without a volume; whether they are well
+//	clients.go     the writers and the other clients, which work during a step
+//	observer.go    the containers, as the kernel shows them
+//	run.go         one step after the other: faults, heal, wait until actual equals desired, judge
+//	judge/         the rules
+//
+// A cluster is called chaos-PID, so runs can go side by side. A process of its own removes it if the run is killed.
+package main
