@@ -83,25 +83,24 @@ type upgrade struct {
 
 // startReleased starts a cluster of $HOLT_RELEASED, or of the binary that make released builds.
 func startReleased(t *testing.T) *upgrade {
-	released, err := filepath.Abs(cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-c7fcd8f"))
-	must(t, err)
-	if _, err := os.Stat(released); err != nil {
-		t.Fatalf("%v; build it with: make released", err)
-	}
 	u := &upgrade{t: t, link: filepath.Join(t.TempDir(), "holt")}
-	u.install(released)
+	u.install(releasedBinary(t, cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-c7fcd8f")))
 	p := programs
 	p.Holt = u.link
-	u.cluster, err = harness.Up(t.Context(), p, newName(), usual, progress(t.Output()))
-	must(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			tellLogs(t, u.cluster)
-		}
-		must(t, u.cluster.Down(context.Background()))
-	})
+	u.cluster = ownClusterOf(t, p, usual)
 	awaitMembers(t, u.cluster, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 	return u
+}
+
+// releasedBinary returns the absolute path of a binary that must exist.
+func releasedBinary(t *testing.T, file string) string {
+	t.Helper()
+	file, err := filepath.Abs(file)
+	must(t, err)
+	if _, err := os.Stat(file); err != nil {
+		t.Fatalf("%v; build it with: make released", err)
+	}
+	return file
 }
 
 // install chooses the binary for the next start of any host.

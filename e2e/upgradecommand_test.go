@@ -22,8 +22,13 @@ import (
 	"github.com/holt-project/holt/internal/client"
 )
 
-// TestUpgradeCommand takes three machines with server and agent, and a plain node, to a broken binary and to a good one.
+// TestUpgradeCommand takes three machines with server and agent, and a plain node, from release 5369ff2 to this build.
+// From there it takes them to a broken binary and to a good one. No container restarts.
 func TestUpgradeCommand(t *testing.T) {
+	released := programs
+	released.Holt = releasedBinary(t, "../bin/holt-5369ff2")
+	shared, err := os.ReadFile(released.Holt)
+	must(t, err)
 	old, err := os.ReadFile(programs.Holt)
 	must(t, err)
 	good := slices.Concat(old, []byte("the next release"))
@@ -33,40 +38,48 @@ func TestUpgradeCommand(t *testing.T) {
 	must(t, os.WriteFile(goodFile, good, 0o600))
 	must(t, os.WriteFile(brokenFile, broken, 0o600))
 
-	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1, Combined: true})
+	c := ownClusterOf(t, released, harness.Size{Servers: 3, Agents: 1, Combined: true})
 	u := &upgrade{t: t, cluster: c}
 	must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade-command.yaml")
-	pods, err := c.AwaitPods(within(t, bound), upgradeNamespace, "", 8, nil)
+	pods, err := c.AwaitPods(within(t, bound), upgradeNamespace, "", 10, nil)
 	must(t, err)
-	u.checkRights()
 	stopWriting := u.startWriting()
+	u.underLoad(programs.Holt, old)
+	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
+	u.checkRights()
 
 	// The agent is away for longer than the pods' toleration, and than the fence of the StatefulSet.
 	u.command(1, "because the new binary was not ready within 7s", "--to", brokenFile, "--timeout", "7s")
 	u.awaitBinary(old)
 
-	urls := u.awaitPorts()
-	load, askAgain := harness.StartLoad(20, urls...), u.openConnections(urls)
-	u.command(0, "done: 4 upgraded", "--to", goodFile, "--parallel", "2")
-	report := load.Stop()
-	t.Log(report)
-	// A busy machine may outlast the client's timeout, but it refuses no connection.
-	if strings.Contains(report.String(), "refused") || len(report.Pods) != 4 {
-		t.Error("connections did not wait for the next agent")
-	}
-	askAgain()
-	u.awaitBinary(good)
-	u.awaitPorts()
+	u.underLoad(goodFile, good)
 	checkWritten(t, c, upgradeNamespace, stopWriting())
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
 
 	must(t, c.Local.Kill(within(t, bound), "agent-1"))
 	must(t, c.Local.Start(within(t, bound), "agent-1"))
 	u.command(0, "done: 0 upgraded", "--to", goodFile)
-	if now, err := os.ReadFile(programs.Holt); err != nil || !bytes.Equal(now, old) {
+	if now, err := os.ReadFile(released.Holt); err != nil || !bytes.Equal(now, shared) {
 		t.Errorf("the hosts' shared binary has changed: %v", err)
 	}
+}
+
+// underLoad upgrades all machines while clients ask the Service and the site.
+func (u *upgrade) underLoad(file string, binary []byte) {
+	u.t.Helper()
+	urls := u.awaitPorts()
+	load, askAgain := harness.StartLoad(20, urls...), u.openConnections(urls)
+	u.command(0, "done: 4 upgraded", "--to", file, "--parallel", "2")
+	report := load.Stop()
+	u.t.Log(report)
+	// A busy machine may outlast the client's timeout, but it refuses no connection.
+	if strings.Contains(report.String(), "refused") || len(report.Pods) != 4 {
+		u.t.Error("connections did not wait for the next agent")
+	}
+	askAgain()
+	u.awaitBinary(binary)
+	u.awaitPorts()
 }
 
 // openConnections asks over one connection to each node port, and returns a function that asks over these again.

@@ -1,4 +1,5 @@
-# The workloads of TestUpgradeCommand: a pod of each kind on each of four nodes, with the default tolerations.
+# The workloads of TestUpgradeCommand: a replica and a fenced pod on each of four nodes, and two pods with a claim.
+# All have the default tolerations.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -35,6 +36,30 @@ spec:
         image: holt.local/whoami:1
         ports:
         - {containerPort: 8080, hostPort: 8082}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: bound
+spec:
+  replicas: 2
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {app: bound}
+  template:
+    metadata:
+      labels: {app: bound}
+    spec:
+      containers:
+      - name: whoami
+        image: holt.local/whoami:1
+        ports:
+        - {containerPort: 8080, hostPort: 8083}
+        volumeMounts:
+        - {name: data, mountPath: /data}
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Mi}}}
 ---
 apiVersion: v1
 kind: Service
