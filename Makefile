@@ -58,20 +58,21 @@ help:
 	@echo 'kubectl           bin/kubectl $(KUBERNETES)'
 	@echo 'helm              bin/helm, for the tests'
 	@echo 'operator          bin/operator, a controller-runtime operator for the tests'
-	@echo 'released          bin/holt-$(RELEASED), the release that the tests upgrade from'
+	@echo 'released          bin/holt-COMMIT for each release that the tests upgrade from: $(RELEASED)'
 	@echo 'run               start a cluster here ($(SERVERS) servers, $(AGENTS) agents) and apply examples/'
 	@echo 'down              stop it and remove all that it left'
-	@echo 'test              lint, unit and e2e'
+	@echo 'test              lint, unit, e2e and a short chaos run'
 	@echo 'lint              gofmt, go vet, staticcheck'
 	@echo 'unit              the tests of all packages, under the race detector'
 	@echo 'e2e               clusters of several hosts on this machine'
 	@echo 'vm                Holt in a virtual machine with systemd and cgroup v2; MACHINES=3 for a cluster'
 	@echo 'vm-install        each way to install, upgrade and remove Holt, in a virtual machine'
-	@echo 'vm-upgrade        three virtual machines go from release $(RELEASED) to this build, under load'
+	@echo 'vm-upgrade        three virtual machines go from release $(OLDEST) to this build, under load'
 	@echo 'bench             a table of the figures that matter'
 	@echo 'bench-peers       the same work for Holt and for kube-apiserver $(KUBERNETES) with etcd; BENCH=-quick is a short one'
 	@echo 'figures           write the results of the benchmarks and of conformance into the README and docs/'
 	@echo 'torture           checks what clients see under faults, for TORTURE ($(TORTURE)) and KILLS ($(KILLS)) kills of all servers'
+	@echo 'chaos             PostgreSQL, a site and Jobs under faults of all kinds, for FOR=10m; SEED=N repeats a schedule'
 	@echo "conformance       Kubernetes' own tests that match FOCUS='regexp' or that the file LIST names; the first build is long"
 	@echo "conformance-gateway  the Gateway API's tests; FOCUS='regexp' selects some, CHANNEL=experimental adds retries"
 	@echo 'fuzz              each fuzz test for FUZZTIME ($(FUZZTIME))'
@@ -136,19 +137,20 @@ helm:
 operator:
 	cd e2e/operator && go build -ldflags '-s -w' -o ../../bin/operator .
 
-# The release that e2e/upgrade_test.go starts from, built from the repository's history by its own Makefile.
-RELEASED := c7fcd8f
+# The releases that the upgrade tests start from, each built from the repository's history by its own Makefile.
+RELEASED := c7fcd8f 5369ff2
+OLDEST   := $(firstword $(RELEASED))
 
 .PHONY: released
-released: bin/holt-$(RELEASED)
+released: $(RELEASED:%=bin/holt-%)
 
-bin/holt-$(RELEASED):
-	@git cat-file -e '$(RELEASED)^{commit}' 2>/dev/null || { \
-		echo 'make: the upgrade test needs commit $(RELEASED), which this checkout lacks; use a full clone, or run: git fetch --unshallow' >&2; \
+$(RELEASED:%=bin/holt-%): bin/holt-%:
+	@git cat-file -e '$*^{commit}' 2>/dev/null || { \
+		echo 'make: the upgrade tests need commit $*, which this checkout lacks; use a full clone, or run: git fetch --unshallow' >&2; \
 		exit 1; }
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
-	git archive $(RELEASED) | tar -x -C "$$source"; \
-	$(MAKE) -C "$$source" build VERSION=$(RELEASED); \
+	git archive $* | tar -x -C "$$source"; \
+	$(MAKE) -C "$$source" build VERSION=$*; \
 	install -D "$$source/bin/holt" $@.new; \
 	mv $@.new $@
 
@@ -186,7 +188,7 @@ down:
 	bin/holt down
 	rm -f $(KUBECONFIG)
 
-test: test-packages lint unit simulate-short e2e conformance-quick
+test: test-packages lint unit simulate-short e2e chaos-short conformance-quick
 
 # libcontainer does not compile without cgo, and everything else is built without it: each is read as it is built.
 PURE = $$(go list ./... | grep -vE '/agent/shim(/|$$)')
@@ -233,7 +235,7 @@ vm-upgrade: released images kubectl vm-packages
 bench: build released images kubectl
 	$(call install,runc)
 	go run ./e2e/bench
-	go run ./e2e/bench/footprint bin/holt-$(RELEASED)
+	go run ./e2e/bench/footprint bin/holt-$(OLDEST)
 	$(call install,haproxy nftables)
 	go run ./e2e/bench/proxy
 	$(call install,haproxy nginx nghttp2-client)
@@ -261,6 +263,27 @@ TORTURE_FLAGS = $(if $(SEED),-seed $(SEED))
 torture: build images kubectl test-packages
 	go run ./e2e/torture $(TORTURE_FLAGS) -for $(TORTURE)
 	go run ./e2e/torture $(TORTURE_FLAGS) -rounds $(KILLS)
+
+# Debian creates and starts a database when PostgreSQL is installed, unless a file in this folder forbids it.
+NO_DATABASE := /etc/postgresql-common/createcluster.d/holt.conf
+
+.PHONY: chaos chaos-short postgresql postgresql-packages
+postgresql:
+	@! compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || exit 0; \
+	trap 'rm -f $(NO_DATABASE)' EXIT; \
+	mkdir -p $(dir $(NO_DATABASE)); \
+	echo 'create_main_cluster = false' >$(NO_DATABASE); \
+	$(MAKE) postgresql-packages
+
+postgresql-packages:
+	$(call install,postgresql)
+
+# ONLY='cut,power cut' selects kinds of faults.
+chaos: build images kubectl test-packages postgresql
+	go run ./e2e/chaos $(if $(FOR),-for $(FOR)) $(if $(SEED),-seed $(SEED)) $(if $(ONLY),-only '$(ONLY)')
+
+chaos-short:
+	$(MAKE) chaos FOR=1m SEED=7 ONLY=
 
 # Kubernetes' own tests, the programs of their images and the files that these serve. Kept until it is deleted by hand.
 suite:
