@@ -25,6 +25,9 @@ type Trace struct{ UID, Node, Path string }
 // Differences returns how the actual state differs from the desired state.
 func (s State) Differences() (out []string) {
 	counts := map[string]int{}
+	for workload := range s.Desired {
+		counts[workload] = 0
+	}
 	for _, p := range s.Pods {
 		want, got := 1, 0
 		if p.Class == Job && (p.Phase == corev1.PodSucceeded || p.Phase == corev1.PodFailed) {
@@ -44,9 +47,6 @@ func (s State) Differences() (out []string) {
 			workload, _, _ := strings.Cut(p.Name, "-")
 			counts[workload]++
 		}
-	}
-	for workload := range s.Desired {
-		counts[workload] += 0
 	}
 	for workload, n := range counts {
 		if n != s.Desired[workload] {
