@@ -16,11 +16,9 @@ spec:
         - /bin/sh
         - -ec
         - |
-          if [ ! -f $PGDATA/PG_VERSION ]; then
-            initdb --auth=trust --no-locale --data-checksums
-            echo 'host all all all trust' >>$PGDATA/pg_hba.conf
-          fi
-          exec postgres -c listen_addresses='*' -c jit=off
+          [ -f $PGDATA/PG_VERSION ] || initdb --auth=trust --no-locale --data-checksums
+          echo 'host all all all trust' >/tmp/hba.conf
+          exec postgres -c listen_addresses='*' -c hba_file=/tmp/hba.conf -c jit=off
         readinessProbe: {exec: {command: [pg_isready, -h, 127.0.0.1]}, periodSeconds: 2, timeoutSeconds: 5}
         volumeMounts: [{name: data, mountPath: /data}]
   volumeClaimTemplates:
