@@ -2,7 +2,9 @@ package pods
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -59,6 +61,15 @@ func (box *sandbox) recordShimEnd(recorded []protocol.ContainerStatus) {
 	fencedFor := box.deadline.fencedFor()
 	if fencedFor >= 0 {
 		reason, message = reasonFenced, fencedMessage
+	}
+	// A fence or a restart of the node is not the container's crash, so it adds no back-off. A boot empties the run folder.
+	_, err := os.Stat(filepath.Join(p.runs, protocol.LogFile))
+	if fencedFor >= 0 || errors.Is(err, os.ErrNotExist) {
+		for _, f := range p.rec.Facts.Containers {
+			if f.Running() {
+				f.Delay = 0
+			}
+		}
 	}
 	affected := p.rec.Facts.AnyRunning() || p.rec.Stage == syncing && p.rec.Facts.SandboxReady
 	for _, s := range recorded {
