@@ -235,6 +235,7 @@ vm-upgrade: released images kubectl vm-packages
 bench: build released images kubectl
 	$(call install,runc)
 	go run ./e2e/bench
+	go run ./e2e/bench -runs 9 -against bin/holt-$(lastword $(RELEASED))
 	go run ./e2e/bench/footprint bin/holt-$(OLDEST)
 	$(call install,haproxy nftables)
 	go run ./e2e/bench/proxy
@@ -337,6 +338,7 @@ simulate:
 simulate-bugs:
 	go test -tags seededbugs ./server/consensus/simulate -count=1 -v -timeout 0 -run '^TestSeededBugs' \
 		$(if $(BUGS),-args -simulate.bugs=$(BUGS))
+	go test -tags seededbugs ./server/controllers/nodelifecycle -count=1 -v -run '^TestSeededBugs$$'
 
 # A handful that are found within seconds; the plain build's short run is among the unit tests.
 simulate-short:
