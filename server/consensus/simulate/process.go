@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/consensus"
