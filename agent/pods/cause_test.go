@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/status"
 )
 
@@ -143,6 +144,22 @@ func TestAFencedPodIsToldFromADeadShim(t *testing.T) {
 	n.start()
 	n.wantFenced("away")
 	n.wantFenced("stopped")
+}
+
+// A second crash would wait for an hour.
+func TestAFenceAddsNoBackOff(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, func(c *pods.Config) { c.Timing.Restart, c.Timing.RestartMax = time.Hour, time.Hour })
+	pod := newPod("p", container("main", "sleep"))
+	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	n.api.create(pod)
+	n.waitReady("p")
+	for fences := range int32(2) {
+		n.must(n.Renew(t.Context(), pod.UID, sinceBoot(2*time.Second)))
+		n.waitPod("p", "restarted", func(p *corev1.Pod) bool {
+			return p.Status.ContainerStatuses[0].Ready && p.Status.ContainerStatuses[0].RestartCount > fences
+		})
+	}
 }
 
 type permitFunc func(context.Context, *corev1.Pod) (time.Duration, error)
