@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/holt-project/holt/e2e/bench/figures"
@@ -46,11 +48,12 @@ func (b *bench) compareFailovers(ctx context.Context, binary string, result figu
 			return err
 		}
 	}
-	table := figures.Table{Name: "failover", Header: []string{"median", filepath.Base(binary), "this build", "ratio"}}
+	table := figures.Table{Name: "failover", Header: []string{"median (range)", filepath.Base(binary), "this build", "ratio"}}
 	for _, f := range failovers {
 		var took [2][]time.Duration
 		for turn := range b.runs * len(builds) {
 			i := turn % len(builds)
+			time.Sleep(rand.N(time.Second)) // evictions fall on whole seconds, so runs would keep their phase
 			d, err := f.lose(builds[i], ctx, turn/len(builds))
 			if err != nil {
 				return fmt.Errorf("%s, with %s: %w", f.what, builds[i].programs.Holt, err)
@@ -58,8 +61,12 @@ func (b *bench) compareFailovers(ctx context.Context, binary string, result figu
 			took[i] = append(took[i], d)
 		}
 		before, now := figures.Percentile(took[0], 50), figures.Percentile(took[1], 50)
-		table.Rows = append(table.Rows, []string{f.what, seconds(before), seconds(now), fmt.Sprintf("%.2f", now.Seconds()/before.Seconds())})
+		table.Rows = append(table.Rows, []string{f.what, withRange(before, took[0]), withRange(now, took[1]), fmt.Sprintf("%.2f", now.Seconds()/before.Seconds())})
 	}
 	result.Tables = []figures.Table{table}
 	return errors.Join(table.Print(out), result.Save(figures.Dir))
+}
+
+func withRange(median time.Duration, all []time.Duration) string {
+	return fmt.Sprintf("%s (%s to %s)", seconds(median), seconds(slices.Min(all)), seconds(slices.Max(all)))
 }
