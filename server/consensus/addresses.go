@@ -105,6 +105,11 @@ func (m *membership) answers(ctx context.Context, s raft.Server) bool {
 // vote changes. The caller holds m.changing.
 func (m *membership) place(ctx context.Context, id raft.ServerID, address string) error {
 	set := func(id raft.ServerID, to raft.ServerAddress) error {
+		lock := &m.trans.pulse(id).address
+		defer lock.end(to)
+		if _, member := withID(m.configured(), id); member && !lock.change(ctx, to) {
+			return noQuorum(ctx, nil)
+		}
 		return m.change(ctx, func() raft.Future { return m.raft.AddNonvoter(id, to, 0, m.life.request) }) // a voter stays one
 	}
 	servers := m.configured()

@@ -22,7 +22,7 @@ func (m *membership) promote(ctx context.Context, id raft.ServerID) error {
 	ctx, cancel := m.life.bounded(ctx)
 	defer cancel()
 	defer m.changing.take()()
-	for _, s := range m.servers() {
+	for _, s := range m.configured() { // only place changes an address
 		if s.ID == id && s.Suffrage != raft.Voter {
 			return m.change(ctx, func() raft.Future { return m.raft.AddVoter(id, s.Address, 0, m.life.request) })
 		}

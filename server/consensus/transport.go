@@ -67,23 +67,24 @@ const outage = time.Minute
 // AppendEntries implements raft.Transport. It may shorten args.Entries to the delivered ones.
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
-	to = destination(id, to)
 	pulse := t.pulse(id)
 	send := func(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-		err := t.inner.AppendEntries(id, to, args, resp)
+		err := t.inner.AppendEntries(id, destination(id, to), args, resp)
 		if err == nil {
 			pulse.last.Store(time.Now().UnixNano())
 		}
 		return err
 	}
 	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; heartbeat {
+		pulse.address.end(to)
 		err := send(args, resp)
 		if err == nil {
 			pulse.beats.raise()
 		}
 		return err
 	}
-	return t.afterOutage(pulse, func() error {
+	pulse.address.sending()
+	err := t.afterOutage(pulse, func() error {
 		return sendInParts(args, resp, t.limit, func(part *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 			err := send(part, resp)
 			if err == nil && resp.Success {
@@ -92,6 +93,10 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 			return err
 		})
 	})
+	if err == nil && (resp.Success || resp.Term > args.Term) {
+		pulse.address.answered(t.stop)
+	}
+	return err
 }
 
 // afterOutage calls send. If that fails, it waits until the server answers heartbeats again, and calls send once more.
@@ -122,7 +127,8 @@ type pulse struct {
 	beats signal       // raised when the server has answered a heartbeat
 	last  atomic.Int64 // when it answered anything last, in Unix nanoseconds; zero if it never did
 	// needs is the last entry that the server has. It is zero unless the server is catching up.
-	needs atomic.Uint64
+	needs   atomic.Uint64
+	address addressLock
 }
 
 // received notes a message that the server has accepted.
@@ -196,6 +202,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	t.pulse(id).address.sending()
 	t.mu.Lock()
 	t.transfers[args] = true
 	t.mu.Unlock()
