@@ -41,6 +41,15 @@ type fixture struct {
 	// closed80 fails http-01. While silent is set, a second node serves and confirms nothing.
 	closed80, silent atomic.Bool
 	askedSilent      atomic.Int32
+	onLog            func() // if set, the leader calls it for each line of its log
+}
+
+// Write takes the leader's log.
+func (f *fixture) Write(line []byte) (int, error) {
+	if f.onLog != nil {
+		f.onLog()
+	}
+	return f.t.Output().Write(line)
 }
 
 func newFixture(t *testing.T, o acmetest.Options) *fixture {
@@ -86,7 +95,7 @@ func (f *fixture) configure(values ...string) {
 // lead begins a term that lasts as long as ctx. It returns a function that ends the term and waits for its end.
 func (f *fixture) lead(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	logger := slog.New(slog.NewTextHandler(f.t.Output(), nil))
+	logger := slog.New(slog.NewTextHandler(f, nil))
 	var wg sync.WaitGroup
 	wg.Go(func() { controllers.Run(ctx, NewIngressConditions(), f.c.Store, f.c.Writer, logger) })
 	wg.Go(func() {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -78,6 +79,15 @@ func TestNoRequestWithoutConsent(t *testing.T) {
 	f.c.Delete(f.ca.Settings())
 	f.awaitReason("a", "")
 	controllertest.Get[*corev1.Secret](f.c, "a")
+}
+
+func TestSettingsCorrectedDuringAPass(t *testing.T) {
+	f := newFixture(t, acmetest.Options{})
+	f.c.Create(site("a", "a.test"))
+	f.configure("email=")
+	f.onLog = sync.OnceFunc(func() { f.configure() }) // the pass has read the wrong settings, and warns of them
+	f.lead(t.Context())
+	f.awaitCertificate("a", "a.test")
 }
 
 func TestExternalAccountBinding(t *testing.T) {

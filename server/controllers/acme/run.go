@@ -80,6 +80,7 @@ func Run(ctx context.Context, cfg Config) {
 
 // pass plans what has changed, and starts attempts. It returns the revision that it saw, and the time of the next pass.
 func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
+	seen = l.cfg.Store.View().Revision() // before every read, so that a change during the pass causes another
 	l.loadSettings()
 	now := time.Now()
 	for key, err := range l.attempts.collect(now) {
@@ -118,10 +119,10 @@ func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 		again = earliest(again, now.Add(writePause))
 	}
 	if l.attempts.pausedUntil.After(now) {
-		return v.Revision(), earliest(again, l.attempts.pausedUntil)
+		return seen, earliest(again, l.attempts.pausedUntil)
 	}
 	l.start(ctx, ready)
-	return v.Revision(), again
+	return seen, again
 }
 
 func (l *loop) pauseAfter(ctx context.Context, key fsm.Key, err error) {
