@@ -18,7 +18,7 @@
 //   - A write is a read-modify-write under a revision precondition. A conflict or a change of leader repeats it. A
 //     refusal that may come from a stale view is checked once more after Linearize.
 //   - A write that may have been applied is repeated under its ID, which fsm applies once (repeat.go). The client gets
-//     504 only if no leader can tell the outcome in time.
+//     504 only if no leader can tell the outcome in time. It has no Retry-After, because a repetition could apply twice.
 //   - Limits bounds what clients can make a server hold. A request over a limit gets 429 with Retry-After.
 //   - Meter counts every request once. The server that received a request records it in the audit log.
 //   - Package storage defines resource versions, limits and selectors. This package only parses them.

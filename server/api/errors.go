@@ -74,8 +74,8 @@ func statusOf(err error) metav1.Status {
 	switch {
 	case errors.As(err, &api):
 		return api.Status()
-	case isUnknown(err):
-		return apierrors.NewTimeoutError(err.Error()+"; read the object before trying again", retrySeconds).ErrStatus
+	case isUnknown(err): // client-go would repeat the write if it got a Retry-After
+		return apierrors.NewTimeoutError(err.Error()+"; read the object before trying again", 0).ErrStatus
 	case isNotLeader(err):
 		return unavailable("no server leads the cluster at present")
 	case isNoQuorum(err):

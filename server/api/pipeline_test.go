@@ -109,10 +109,11 @@ func TestErrorsOfTheConsensus(t *testing.T) {
 		c.log.set(func(l *log) { l.fail = func() error { return tc.err } })
 		a := c.must("POST", configMaps+"?timeout=50ms", configMap("a", "1"), tc.code)
 		s := a.status(t)
-		if (tc.code == 413) != (a.header.Get("Retry-After") == "") {
+		repeatable := tc.code == 503 || tc.code == 429
+		if repeatable != (a.header.Get("Retry-After") != "") {
 			t.Errorf("%v: Retry-After %q", tc.err, a.header.Get("Retry-After"))
 		}
-		if s.Reason != tc.reason || (tc.code != 413 && (s.Details == nil || s.Details.RetryAfterSeconds == 0)) {
+		if s.Reason != tc.reason || repeatable != (s.Details != nil && s.Details.RetryAfterSeconds > 0) {
 			t.Errorf("%v: %+v", tc.err, s)
 		}
 		if tc.code == 504 && !strings.Contains(s.Message, "outcome of the write is unknown") {
