@@ -41,9 +41,8 @@ func TestOneHolderAndLittleARP(t *testing.T) {
 			holder.signal(t, syscall.SIGKILL)
 			n.awaitHolders(t, holder)
 			for _, m := range n.machines {
-				const switchLimit = 15
-				own, all := m.peak(t, n.ip)
-				if t.Logf("%s has sent at most %d packets in a second, and %d of Holt's own", m.ip, all, own); own == 0 || own >= 10 || all >= switchLimit {
+				peak := m.peak(t, n.ip)
+				if t.Logf("%s has sent at most %d packets in a second", m.ip, peak); peak == 0 || peak >= 10 {
 					t.Fail()
 				}
 			}

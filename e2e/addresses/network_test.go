@@ -131,14 +131,13 @@ func tap(t *testing.T, ns *nstest.NS, port string) (fd int) {
 }
 
 // peak returns the largest number of ARP or NDP packets that the machine has sent within a second. It leaves out
-// the packets that name the client, because the client has asked for them. own counts the packets with Holt's marks,
-// which have a budget. all also counts answers, and the kernel's packets for the machine's own addresses.
-func (m *machine) peak(t *testing.T, client netip.Addr) (own, all int) {
-	var recent, marked []time.Duration
+// the packets that name the client, because the client has asked for them.
+func (m *machine) peak(t *testing.T, client netip.Addr) (peak int) {
+	var recent []time.Duration
 	for packet, control := make([]byte, 128), make([]byte, 64); ; {
 		n, _, _, _, err := unix.Recvmsg(m.tap, packet, control, unix.MSG_DONTWAIT)
 		if err == unix.EAGAIN {
-			return own, all
+			return peak
 		}
 		must(t, err)
 		kind := binary.BigEndian.Uint16(packet[12:])
@@ -148,11 +147,7 @@ func (m *machine) peak(t *testing.T, client netip.Addr) (own, all int) {
 		}
 		stamp := control[unix.CmsgLen(0):]
 		at := time.Duration(binary.NativeEndian.Uint64(stamp))*time.Second + time.Duration(binary.NativeEndian.Uint64(stamp[8:]))
-		old := func(earlier time.Duration) bool { return at-earlier > time.Second }
-		recent = append(slices.DeleteFunc(recent, old), at)
-		if bytes.Contains(packet[:n], []byte("hlt")) || bytes.Contains(packet[:n], []byte("holt")) {
-			marked = append(slices.DeleteFunc(marked, old), at)
-		}
-		own, all = max(own, len(marked)), max(all, len(recent))
+		recent = append(slices.DeleteFunc(recent, func(earlier time.Duration) bool { return at-earlier > time.Second }), at)
+		peak = max(peak, len(recent))
 	}
 }
