@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// announceInterval is half the silence after which release 5369ff2 takes over.
-	announceInterval = silence / 2
+	// announceInterval allows three announcements a second, so the budget always has room for a survey. It is well below the
+	// silence after which a server without frames takes over.
+	announceInterval = 370 * time.Millisecond
 	// surveyInterval is the time between the holder's requests for its own address.
 	surveyInterval = 5 * time.Second
 )

@@ -140,6 +140,16 @@ func testElection(t *testing.T, n *network) {
 	}
 }
 
+func TestSurveyDelaysNoAnnouncement(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+		for range time.Minute / tickInterval {
+			if n.run(tickInterval); time.Since(n.peers[0].announced) >= silence-heartbeatInterval {
+				t.Fatalf("the last announcement is %s old", time.Since(n.peers[0].announced))
+			}
+		}
+	})
+}
+
 func TestHoldersWithoutALeaderFindEachOther(t *testing.T) {
 	inNetwork(t, neighbortest.Faults{Suppresses: true}, func(t *testing.T, n *network) {
 		n.peers[0].Cut = true
