@@ -141,8 +141,11 @@ func (e *election) ask(probe bool) {
 		m.Frame, m.Multicast = false, unknown || e.asked > 0 && m.Multicast
 		e.outbox.question = m
 	}
-	if e.idle = 0; e.speaks || unknown || e.unanswered > 0 { // else the question counts once it has left the outbox
-		e.unanswered++
+	if e.speaks || unknown || e.unanswered > 0 { // else the question counts once it has left the outbox
+		e.unanswered, e.idle = e.unanswered+1, 0
+	}
+	if !e.speaks && e.asked == 0 { // the ranks keep their order while the first question waits for the budget
+		e.unanswered = min(e.unanswered, takeAfter-1)
 	}
 }
 

@@ -1,6 +1,7 @@
 package announcer
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -83,7 +84,7 @@ func TestStalledHolderDoesNotTakeTheAddressBack(t *testing.T) {
 		n.expect(t, 2*time.Second, "the holder stalls", 1)
 		n.machines[0].stalled = false
 		for range 20 {
-			n.expect(t, tickInterval+tickJitter, "the former holder runs again", 1)
+			n.expect(t, tick, "the former holder runs again", 1)
 		}
 	})
 }
@@ -121,7 +122,9 @@ func TestAddressWaitsForTheNextAgent(t *testing.T) {
 				t.Fatalf("%v hold the address while the agent restarts", holders)
 			}
 			n.start(0)
-			n.machines[0].Released = released
+			if n.machines[0].Released = released; released {
+				n.machines[0].announcer.pacers[false].opens = time.Time{} // that release asks at once
+			}
 			n.expect(t, time.Second, "the next agent has started", 0)
 		}
 		if n.run(time.Minute); n.events("Announced") != n.machines[0].events["Announced"] {
@@ -141,7 +144,7 @@ func TestSwitchAnswersForADeadHolder(t *testing.T) {
 			for ip := range n.machines[1].announcer.addresses {
 				n.machines[1].Inbox = append(n.machines[1].Inbox, neighbor.Message{Kind: neighbor.Reply, Target: ip, Peer: n.machines[0].MAC})
 			}
-			n.run(tickInterval + tickJitter)
+			n.run(tick)
 		}
 		n.expect(t, 0, "the switch replies from its table", 1)
 	})
@@ -200,4 +203,50 @@ func TestRateOfARP(t *testing.T) {
 			}
 		}
 	})
+}
+
+// untilAnnounced returns the time until a new client gets an announcement by ARP.
+func (n *network) untilAnnounced(t *testing.T) time.Duration {
+	t.Helper()
+	client, start := n.Plug(), time.Now()
+	for !slices.ContainsFunc(client.Inbox, func(m neighbor.Message) bool { return !m.Frame && m.Kind == neighbor.Announcement }) {
+		if n.run(tick); time.Since(start) > time.Minute {
+			t.Fatal("no node announces the address")
+		}
+	}
+	return time.Since(start)
+}
+
+func TestClientsLearnOfATakeoverAtOnce(t *testing.T) {
+	// Rank 1 takes over in its eighth tick. A standby asks a holder without frames in every second or third tick.
+	for released, ticks := range map[bool]time.Duration{false: 8, true: 10} {
+		for phase := range time.Duration(announceEvery) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNetwork(neighbortest.Faults{}, 3, 1)
+				n.machines[0].Released = released
+				n.expect(t, 10*time.Second+phase*tick, "at the start", 0)
+				n.machines[0].killed = true
+				if took := n.untilAnnounced(t); took > ticks*tick || n.events("Announced") > 1 {
+					t.Errorf("released %t, phase %d: the announcement takes %s, after %d takeovers", released, phase, took, n.events("Announced"))
+				}
+			})
+		}
+	}
+}
+
+func TestHolderWithoutFramesIsAskedForEachAddress(t *testing.T) {
+	const addresses = 7 // as many as the budget's second has ticks, so the same addresses meet a spent budget each time
+	for k := range byte(addresses) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(neighbortest.Faults{DropsFrames: true}, 2, addresses)
+			n.machines[1].exclude(true)
+			n.expect(t, 20*time.Second, "at the start", 0)
+			n.machines[1].exclude(false)
+			n.expect(t, time.Minute, "the standby knows the holder", 0)
+			delete(n.machines[0].announcer.addresses, netip.AddrFrom4([4]byte{192, 0, 2, k + 1})) // its resignation is lost
+			if _, held := n.run(10 * time.Second); held != addresses {
+				t.Fatalf("%d of %d addresses are held", held, addresses)
+			}
+		})
+	}
 }

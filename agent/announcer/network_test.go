@@ -18,6 +18,9 @@ import (
 	"github.com/holt-project/holt/internal/neighbor/neighbortest"
 )
 
+// tick is the slowest tick.
+const tick = tickInterval + tickJitter
+
 // machine is a node in a simulated network. Its number is its rank.
 type machine struct {
 	*neighbortest.Port
@@ -75,8 +78,8 @@ func (n *network) start(i int) {
 
 // run lets time pass with the slowest ticks. It returns the running, connected machines that hold an address.
 func (n *network) run(d time.Duration) (holders []int, held int) {
-	for range d / (tickInterval + tickJitter) {
-		<-time.After(tickInterval + tickJitter)
+	for range d / tick {
+		<-time.After(tick)
 		for _, m := range slices.Backward(n.machines) {
 			if !m.stalled && !m.killed {
 				m.announcer.tick(context.Background(), time.Now())

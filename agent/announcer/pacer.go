@@ -7,8 +7,16 @@ import (
 	"github.com/holt-project/holt/internal/neighbor"
 )
 
-// routineInterval is the least time between two packets that can wait. It leaves most of the budget to a takeover.
-const routineInterval = 450 * time.Millisecond
+const (
+	// commonShare keeps one packet of the budget for a takeover. Clients and nodes without frames wait for its announcement.
+	commonShare = neighbor.LoadBalancerShare - 1
+	// routineInterval is the least time between two repeats or surveys. It leaves half of the budget to a takeover.
+	routineInterval = 550 * time.Millisecond
+	// watchInterval is the least time between two questions that no takeover waits for. It spreads them over the second.
+	watchInterval = 2 * tickInterval
+)
+
+var announcement = neighbor.Message{Kind: neighbor.Announcement, Multicast: true}
 
 // outbox has the ARP or NDP that one election wants to send.
 type outbox struct {
@@ -32,53 +40,77 @@ func (o *outbox) refresh() {
 
 // pacer sends the ARP or NDP of all addresses of one family, within the budget.
 type pacer struct {
-	budget  neighbor.Budget
-	opens   time.Time // no announcement goes earlier, because the last agent may have used the budget up
-	sent    int
-	routine time.Time // of the last packet that could wait
+	budget           neighbor.Budget
+	opens            time.Time // no packet goes earlier, because the last agent may have used the budget up
+	sent             int
+	routine, watched time.Time // of the last packet of each kind
 }
 
-// try sends a message if the budget allows it.
-func (p *pacer) try(e *election, m neighbor.Message) bool {
+// try sends a message if the machine has sent fewer than share packets in the last second.
+func (p *pacer) try(e *election, m neighbor.Message, share int) bool {
 	m.Target = e.address
-	if m.Kind == neighbor.Announcement && time.Now().Before(p.opens) {
+	if time.Now().Before(p.opens) {
 		return false
 	}
-	return p.budget.Spend(neighbor.LoadBalancerShare, func() {
+	return p.budget.Spend(share, func() {
 		p.sent++
 		e.outbox.turn = p.sent
 		e.send(m)
 	})
 }
 
+// ask sends the election's question, if there is one and the share allows it.
+func (p *pacer) ask(e *election, share int) bool {
+	if e.outbox.question.Kind == 0 || !p.try(e, e.outbox.question, share) {
+		return false
+	}
+	e.asked, e.unanswered, e.idle, e.outbox.question = e.asked+1, max(e.unanswered, 1), 0, neighbor.Message{}
+	return true
+}
+
 // flush empties the outboxes as far as the budget allows. The elections take turns.
 func (p *pacer) flush(now time.Time, elections []*election) {
 	slices.SortFunc(elections, func(a, b *election) int { return a.outbox.turn - b.outbox.turn })
-	announcement := neighbor.Message{Kind: neighbor.Announcement, Multicast: true}
+	silent := map[neighbor.MAC]bool{}
 	for _, e := range elections {
-		if e.outbox.urgent && e.doubts == 0 && p.try(e, announcement) {
+		if e.outbox.urgent && e.doubts == 0 && p.try(e, announcement, neighbor.LoadBalancerShare) {
 			e.outbox.urgent = false
 		}
 		if e.outbox.notice != 0 {
-			p.try(e, neighbor.Message{Kind: e.outbox.notice, Multicast: true})
+			p.try(e, neighbor.Message{Kind: e.outbox.notice, Multicast: true}, neighbor.LoadBalancerShare)
+		}
+		if e.unanswered > 0 {
+			silent[e.holder] = true
 		}
 	}
-	for _, e := range elections {
-		switch out := &e.outbox; {
-		case e.doubts > 0 || now.Sub(p.routine) < routineInterval:
-		case out.repeats > 0 && p.try(e, announcement):
-			p.routine, out.repeats = now, out.repeats-1
-		case out.survey && e.claims && p.try(e, neighbor.Message{Kind: neighbor.Request, Client: e.source, Multicast: true}):
-			p.routine, out.survey = now, false
-			e.conflict.Asked()
-		}
+	if len(silent) == 0 {
+		p.repeat(now, elections)
 	}
 	// Each rank waits one more round, so the nodes first ask for the addresses that they will take.
 	slices.SortFunc(elections, func(a, b *election) int { return a.outbox.turn - b.outbox.turn + (a.delay()-b.delay())*len(elections) })
 	for _, e := range elections {
-		if q := e.outbox.question; q.Kind != 0 && p.try(e, q) {
-			e.asked, e.unanswered = e.asked+1, max(e.unanswered, 1)
+		if silent[e.holder] && e.asked < confirmAfter {
+			p.ask(e, neighbor.LoadBalancerShare)
+		}
+	}
+	for _, e := range elections {
+		if now.Sub(p.watched) >= watchInterval && p.ask(e, commonShare) {
+			p.watched = now
 		}
 		e.outbox.notice, e.outbox.question = 0, neighbor.Message{}
+	}
+}
+
+// repeat sends one further announcement or survey, if it is time for one.
+func (p *pacer) repeat(now time.Time, elections []*election) {
+	for _, e := range elections {
+		switch out := &e.outbox; {
+		case e.doubts > 0 || now.Sub(p.routine) < routineInterval:
+		case out.repeats > 0 && p.try(e, announcement, commonShare):
+			p.routine, out.repeats = now, out.repeats-1
+		case out.survey && e.claims && p.try(e, neighbor.Message{Kind: neighbor.Request, Client: e.source, Multicast: true}, commonShare):
+			p.routine, out.survey = now, false
+			e.conflict.Asked()
+		}
 	}
 }

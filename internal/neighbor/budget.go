@@ -6,11 +6,11 @@ import (
 )
 
 // The ARP packets that a machine may send in any second, apart from answers. The same numbers apply to neighbor discovery.
-// Their sum stays below 10, because switches that inspect ARP shut a port down at 15. The shares are fixed, because
-// a server and an agent may be two processes.
+// A port should carry fewer than 10, because switches that inspect ARP shut it down at 15. The sum leaves room for the
+// kernel, which checks its own neighbors. The shares are fixed, because a server and an agent may be two processes.
 const (
 	VirtualIPShare    = 4
-	LoadBalancerShare = 5
+	LoadBalancerShare = 4
 )
 
 // budgetWindow is a second, with a margin for packets that the network delays.
