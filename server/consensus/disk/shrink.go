@@ -48,6 +48,9 @@ func (f *logFile) shrink(ctx context.Context) error {
 
 // replace returns the store that is left over: the old one, or else the copy.
 func (f *logFile) replace(ctx context.Context) (unused *raftboltdb.BoltStore, err error) {
+	if err := os.RemoveAll(f.path + copySuffix); err != nil { // an earlier copy would pass for the beginning of this one
+		return nil, err
+	}
 	if unused, err = newBolt(f.path + copySuffix); err != nil {
 		return nil, err
 	}

@@ -130,6 +130,17 @@ func TestShrinkBringsNoRewrittenEntryBack(t *testing.T) {
 	wantWhole(t, s, dir, lastStored)
 }
 
+// The removal of an abandoned copy can fail. Its entries may have been rewritten since.
+func TestShrinkDoesNotContinueAnEarlierCopy(t *testing.T) {
+	s, dir := mostlyFree(t)
+	earlier, other := &disk.Storage{}, t.TempDir()
+	reopen(t, earlier, other)
+	must(t, errors.Join(earlier.Log.StoreLog(entry(lastStored, 1, 1)), earlier.Close()))
+	must(t, os.Rename(filepath.Join(other, "raft.db"), filepath.Join(dir, "raft.db.new")))
+	must(t, s.Shrink(t.Context()))
+	wantWhole(t, s, dir, lastStored)
+}
+
 func TestShrinkOnAFullDiskLosesNothing(t *testing.T) {
 	s, dir := mostlyFree(t)
 	var limit syscall.Rlimit
