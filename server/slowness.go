@@ -48,12 +48,12 @@ func (m *machineSpeed) networkVerdict(raft *consensus.Server, log *slog.Logger) 
 			names[address] = member.Name
 		}
 	}
-	paths, err := slowness.Paths(func(to netip.AddrPort) bool { return names[to] != "" })
+	connections, err := slowness.List(func(to netip.AddrPort) bool { return names[to] != "" })
 	if err != nil && m.listed.IsZero() {
 		log.Warn("holt status cannot tell whether this server's network is slow", "error", err)
 	}
 	var faults []string
-	for to, path := range paths {
+	for to, path := range connections.Paths(nil) {
 		if fault := path.Fault(names[to]); fault != "" {
 			faults = append(faults, fault)
 		}

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/holt-project/holt/internal/slowness"
 )
@@ -75,18 +77,28 @@ func throttled(c *checker, pid int) (percent float64) {
 	return percent
 }
 
+// lossSample is how long latency watches the connections.
+const lossSample = 3 * time.Second
+
 // latency judges the open connections to the API's port, so it needs a running server or agent.
 func latency(c *checker) {
 	ports := []string{c.machine.Server.Settings["port"]}
 	for _, url := range c.machine.Grant().Servers {
 		ports = append(ports, url[strings.LastIndexByte(url, ':')+1:])
 	}
-	paths, err := slowness.Paths(func(to netip.AddrPort) bool { return slices.Contains(ports, strconv.Itoa(int(to.Port()))) })
+	toServer := func(to netip.AddrPort) bool { return slices.Contains(ports, strconv.Itoa(int(to.Port()))) }
+	var last slowness.Connections
+	first, err := slowness.List(toServer)
+	if err == nil && len(first) > 0 {
+		time.Sleep(lossSample)
+		last, err = slowness.List(toServer)
+	}
 	if err != nil {
 		c.add(Warning, "the latency to the servers is not known: "+err.Error(), "modprobe tcp_diag")
 	}
-	for _, to := range slices.SortedFunc(maps.Keys(paths), netip.AddrPort.Compare) {
-		if fault := paths[to].Fault(to.String()); fault != "" {
+	recent, total := last.Paths(first), last.Paths(nil) // only a leader sends enough in the sample
+	for _, to := range slices.SortedFunc(maps.Keys(total), netip.AddrPort.Compare) {
+		if fault := cmp.Or(recent[to].Fault(to.String()), total[to].Fault(to.String())); fault != "" {
 			c.add(Warning, fault, slowness.NetworkRemedy)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 const (
 	// slowRoundTrip is more than the 40 ms for which the kernel of a starved peer may delay an acknowledgement.
 	slowRoundTrip = 100 * time.Millisecond
-	// A path is lossy if it loses lossyPercent of at least minSegments.
+	// A path is lossy if it loses lossyPercent of its segments, and at least minLost.
 	lossyPercent = 5
-	minSegments  = 100
+	minLost      = 10
 	// A connection's figures are out of date if nothing was acknowledged for staleAfter.
 	staleAfter = 10 * time.Second
 )
@@ -32,31 +32,57 @@ type Path struct {
 	Sent, Lost int
 }
 
-// Paths returns the paths to the addresses that match, as the calling thread's network namespace has them.
-func Paths(matches func(netip.AddrPort) bool) (map[netip.AddrPort]Path, error) {
-	paths := map[netip.AddrPort]Path{}
+// Connections lists open TCP connections at one moment, by the kernel's cookie.
+type Connections map[[2]uint32]connection
+
+type connection struct {
+	to        netip.AddrPort
+	stale     bool
+	roundTrip time.Duration
+	// The counters begin with the connection, and wrap around.
+	sent, resent, duplicates uint32
+}
+
+// List returns the connections to the addresses that match, as the calling thread's network namespace has them.
+func List(matches func(netip.AddrPort) bool) (Connections, error) {
+	list := Connections{}
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		sockets, err := netlink.SocketDiagTCPInfo(family)
 		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-			return paths, fmt.Errorf("list TCP connections: %w", err)
+			return list, fmt.Errorf("list TCP connections: %w", err)
 		}
 		for _, s := range sockets {
-			ip, _ := netip.AddrFromSlice(s.InetDiagMsg.ID.Destination)
-			to, info := netip.AddrPortFrom(ip.Unmap(), s.InetDiagMsg.ID.DestinationPort), s.TCPInfo
-			if info == nil || info.State != netlink.TCP_ESTABLISHED || !matches(to) ||
-				time.Duration(info.Last_ack_recv)*time.Millisecond > staleAfter {
-				continue
+			id, info := s.InetDiagMsg.ID, s.TCPInfo
+			ip, _ := netip.AddrFromSlice(id.Destination)
+			if to := netip.AddrPortFrom(ip.Unmap(), id.DestinationPort); info != nil && info.State == netlink.TCP_ESTABLISHED && matches(to) {
+				list[id.Cookie] = connection{to: to, stale: time.Duration(info.Last_ack_recv)*time.Millisecond > staleAfter,
+					roundTrip: time.Duration(info.Rtt) * time.Microsecond,
+					sent:      info.Data_segs_out, resent: info.Total_retrans, duplicates: info.Dsack_dups}
 			}
-			p, known := paths[to]
-			if rtt := time.Duration(info.Rtt) * time.Microsecond; !known || rtt < p.RoundTrip {
-				p.RoundTrip = rtt
-			}
-			p.Sent += int(info.Data_segs_out)
-			p.Lost += max(0, int(info.Total_retrans)-int(info.Dsack_dups)) // a duplicate shows that the first had arrived
-			paths[to] = p
 		}
 	}
-	return paths, nil
+	return list, nil
+}
+
+// Paths sums up the connections by address. It counts only the segments since the earlier list, because the good days
+// of an old connection would hide a new loss. Without an earlier list it counts all segments.
+func (c Connections) Paths(earlier Connections) map[netip.AddrPort]Path {
+	paths := map[netip.AddrPort]Path{}
+	for cookie, now := range c {
+		if now.stale {
+			continue
+		}
+		p, known := paths[now.to]
+		if !known || now.roundTrip < p.RoundTrip {
+			p.RoundTrip = now.roundTrip
+		}
+		before := earlier[cookie]
+		p.Sent += int(now.sent - before.sent)
+		// A duplicate shows that the first segment had arrived.
+		p.Lost += max(0, int(now.resent-before.resent)-int(now.duplicates-before.duplicates))
+		paths[now.to] = p
+	}
+	return paths
 }
 
 // Fault says what is wrong with the path to a peer, without the remedy. It is empty for a good path.
@@ -64,8 +90,8 @@ func (p Path) Fault(peer string) string {
 	switch {
 	case p.RoundTrip > slowRoundTrip:
 		return fmt.Sprintf("a round trip to %s takes %s", peer, p.RoundTrip.Round(time.Millisecond))
-	case p.Sent >= minSegments && 100*p.Lost >= lossyPercent*p.Sent:
-		return fmt.Sprintf("%d%% of the packets to %s are lost", 100*p.Lost/p.Sent, peer)
+	case p.Lost >= minLost && 100*p.Lost >= lossyPercent*p.Sent:
+		return fmt.Sprintf("%d%% of the packets to %s are lost", 100*p.Lost/max(p.Sent, p.Lost), peer)
 	}
 	return ""
 }

@@ -87,16 +87,19 @@ func TestCPUSeesAStallOfTheProcess(t *testing.T) {
 }
 
 func TestPaths(t *testing.T) {
-	for name, tc := range map[string]struct{ setup, want string }{
-		"good": {"true", ""},
-		"lossy": {`nft 'add table inet f; add chain inet f in { type filter hook input priority 0; };
+	for name, tc := range map[string]struct {
+		goodBytes   int64 // before the setup
+		setup, want string
+	}{
+		"good": {1, "true", ""},
+		"lossy after good days": {5e6, `nft 'add table inet f; add chain inet f in { type filter hook input priority 0; };
 			add rule inet f in tcp dport 6443 meta length > 500 numgen inc mod 8 == 3 drop'`, "of the packets to s2 are lost"},
-		"congested": {"tc qdisc add dev lo root tbf rate 2mbit burst 3000 limit 200000", "a round trip to s2 takes"},
+		"congested": {1, "tc qdisc add dev lo root tbf rate 2mbit burst 3000 limit 200000", "a round trip to s2 takes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ns, server := nstest.New(t), netip.MustParseAddrPort("127.0.0.1:6443")
-			ns.Shell(t, "ip link set lo mtu 1280 gso_max_segs 1 && "+tc.setup)
+			ns.Shell(t, "ip link set lo mtu 1280 gso_max_segs 1")
 			listener := ns.Listen(t, server.String())
 			near, err := ns.Dial(t.Context(), "tcp", server.String())
 			if err != nil {
@@ -108,18 +111,21 @@ func TestPaths(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer far.Close()
-			const size = 300_000
-			go func() { _, _ = near.Write(make([]byte, size)) }()
-			_, err = io.CopyN(io.Discard, far, size)
-			var paths map[netip.AddrPort]slowness.Path
-			err = errors.Join(err, ns.Do(func() (err error) {
-				paths, err = slowness.Paths(func(to netip.AddrPort) bool { return to == server })
-				return err
-			}))
-			if err != nil || len(paths) != 1 {
-				t.Fatal(paths, err)
+			send := func(size int64) (list slowness.Connections) {
+				go func() { _, _ = near.Write(make([]byte, size)) }()
+				_, err := io.CopyN(io.Discard, far, size)
+				err = errors.Join(err, ns.Do(func() (err error) {
+					list, err = slowness.List(func(to netip.AddrPort) bool { return to == server })
+					return err
+				}))
+				if err != nil || len(list) != 1 {
+					t.Fatal(list, err)
+				}
+				return list
 			}
-			wantVerdict(t, name, paths[server].Fault("s2"), tc.want)
+			earlier := send(tc.goodBytes)
+			ns.Shell(t, tc.setup)
+			wantVerdict(t, name, send(300_000).Paths(earlier)[server].Fault("s2"), tc.want)
 		})
 	}
 }
