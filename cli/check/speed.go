@@ -77,8 +77,8 @@ func throttled(c *checker, pid int) (percent float64) {
 	return percent
 }
 
-// lossSample is how long latency watches the connections.
-const lossSample = 3 * time.Second
+// lossSample is how long latency watches the connections of a server.
+const lossSample = 5 * time.Second
 
 // latency judges the open connections to the API's port, so it needs a running server or agent.
 func latency(c *checker) {
@@ -87,9 +87,9 @@ func latency(c *checker) {
 		ports = append(ports, url[strings.LastIndexByte(url, ':')+1:])
 	}
 	toServer := func(to netip.AddrPort) bool { return slices.Contains(ports, strconv.Itoa(int(to.Port()))) }
-	var last slowness.Connections
 	first, err := slowness.List(toServer)
-	if err == nil && len(first) > 0 {
+	last := first
+	if err == nil && len(first) > 0 && c.server {
 		time.Sleep(lossSample)
 		last, err = slowness.List(toServer)
 	}

@@ -26,7 +26,7 @@ const NetworkRemedy = "use a cable instead of Wi-Fi, take other traffic off the 
 // Path is what the kernel has measured on the open TCP connections to one address. The figures do not depend on how fast
 // the processes are.
 type Path struct {
-	// RoundTrip is that of the fastest connection.
+	// RoundTrip is that of the busiest connection. The kernel's estimate for a quiet connection follows a change late.
 	RoundTrip time.Duration
 	// Sent counts segments, and Lost the segments that had to be sent again.
 	Sent, Lost int
@@ -67,17 +67,17 @@ func List(matches func(netip.AddrPort) bool) (Connections, error) {
 // Paths sums up the connections by address. It counts only the segments since the earlier list, because the good days
 // of an old connection would hide a new loss. Without an earlier list it counts all segments.
 func (c Connections) Paths(earlier Connections) map[netip.AddrPort]Path {
-	paths := map[netip.AddrPort]Path{}
+	paths, busiest := map[netip.AddrPort]Path{}, map[netip.AddrPort]int{}
 	for cookie, now := range c {
 		if now.stale {
 			continue
 		}
-		p, known := paths[now.to]
-		if !known || now.roundTrip < p.RoundTrip {
-			p.RoundTrip = now.roundTrip
+		p, before := paths[now.to], earlier[cookie]
+		sent := int(now.sent - before.sent)
+		if sent > busiest[now.to] {
+			p.RoundTrip, busiest[now.to] = now.roundTrip, sent
 		}
-		before := earlier[cookie]
-		p.Sent += int(now.sent - before.sent)
+		p.Sent += sent
 		// A duplicate shows that the first segment had arrived.
 		p.Lost += max(0, int(now.resent-before.resent)-int(now.duplicates-before.duplicates))
 		paths[now.to] = p

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/netip"
 	"os/exec"
 	"strings"
@@ -101,16 +102,19 @@ func TestPaths(t *testing.T) {
 			ns, server := nstest.New(t), netip.MustParseAddrPort("127.0.0.1:6443")
 			ns.Shell(t, "ip link set lo mtu 1280 gso_max_segs 1")
 			listener := ns.Listen(t, server.String())
-			near, err := ns.Dial(t.Context(), "tcp", server.String())
-			if err != nil {
-				t.Fatal(err)
+			connect := func() (near, far net.Conn) {
+				near, err := ns.Dial(t.Context(), "tcp", server.String())
+				if err == nil {
+					far, err = listener.Accept()
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { _, _ = near.Close(), far.Close() })
+				return near, far
 			}
-			defer near.Close()
-			far, err := listener.Accept()
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer far.Close()
+			connect() // a quiet connection keeps the round trip of its start
+			near, far := connect()
 			send := func(size int64) (list slowness.Connections) {
 				go func() { _, _ = near.Write(make([]byte, size)) }()
 				_, err := io.CopyN(io.Discard, far, size)
@@ -118,7 +122,7 @@ func TestPaths(t *testing.T) {
 					list, err = slowness.List(func(to netip.AddrPort) bool { return to == server })
 					return err
 				}))
-				if err != nil || len(list) != 1 {
+				if err != nil || len(list) != 2 {
 					t.Fatal(list, err)
 				}
 				return list
