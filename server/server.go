@@ -233,7 +233,7 @@ func (s *server) serve(ctx context.Context) error {
 	wg.Go(func() { s.aggregation.metrics.Run(running) })
 	wg.Go(func() { s.sites.Run(running) })
 	wg.Go(func() { s.oidc.Run(running) })
-	wg.Go(func() { s.speed.cpu.Run(running) })
+	wg.Go(func() { s.speed.run(running, s.raft, s.cfg.Log) })
 	wg.Go(func() { retireKinds(running) })
 	wg.Go(func() { memory.New().Run(running) })
 	wg.Go(func() { logCapacity(running, s.raft, s.cfg.Log) })

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -14,21 +15,22 @@ import (
 	"github.com/holt-project/holt/server/overview"
 )
 
-// pathsInterval is the least time between two listings of the machine's connections, which may be many.
-const pathsInterval = 5 * time.Second
+// listsPerWindow is how often a server lists the machine's connections, which may be many, in one slowness.Window.
+const listsPerWindow = 4
 
-// machineSpeed finds out whether this server's machine is slow. The zero value is ready once cpu runs.
+// machineSpeed finds out whether this server's machine is slow. The zero value is ready for run.
 type machineSpeed struct {
 	cpu slowness.CPU
 
 	mu      sync.Mutex
-	listed  time.Time // guarded by mu, like network
-	network string    // the last verdict
+	network string // the last verdict; guarded by mu
 }
 
-func (m *machineSpeed) problems(cfg *Config, raft *consensus.Server, syncs slowness.Summary) (problems []overview.OwnProblem) {
+func (m *machineSpeed) problems(cfg *Config, syncs slowness.Summary) (problems []overview.OwnProblem) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	delays := m.cpu.Delays()
-	for _, verdict := range []string{slowness.CPUVerdict(delays), slowness.SyncVerdict(syncs, delays), m.networkVerdict(raft, cfg.Log)} {
+	for _, verdict := range []string{slowness.CPUVerdict(delays), slowness.SyncVerdict(syncs, delays), m.network} {
 		if verdict != "" {
 			problems = append(problems, overview.OwnProblem{Severity: overview.Warning, Reason: verdict, Command: "holt check   # on " + cfg.Name})
 		}
@@ -36,31 +38,50 @@ func (m *machineSpeed) problems(cfg *Config, raft *consensus.Server, syncs slown
 	return problems
 }
 
-func (m *machineSpeed) networkVerdict(raft *consensus.Server, log *slog.Logger) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if time.Since(m.listed) < pathsInterval {
-		return m.network
-	}
-	names := map[netip.AddrPort]string{}
-	for _, member := range raft.Members() {
-		if address, err := netip.ParseAddrPort(member.Address); err == nil {
-			names[address] = member.Name
+// run measures until ctx ends.
+func (m *machineSpeed) run(ctx context.Context, raft *consensus.Server, log *slog.Logger) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { m.cpu.Run(ctx) })
+	tick := time.NewTicker(slowness.Window / listsPerWindow)
+	defer tick.Stop()
+	var lists [listsPerWindow]slowness.Connections // a ring
+	var warn sync.Once
+	for i := 0; ; i = (i + 1) % len(lists) {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
 		}
+		names := map[netip.AddrPort]string{}
+		for _, member := range raft.Members() {
+			if address, err := netip.ParseAddrPort(member.Address); err == nil {
+				names[address] = member.Name
+			}
+		}
+		var now slowness.Connections
+		if len(names) > 1 {
+			var err error
+			if now, err = slowness.List(func(to netip.AddrPort) bool { return names[to] != "" }); err != nil {
+				warn.Do(func() { log.Warn("holt status cannot tell whether this server's network is slow", "error", err) })
+			}
+		}
+		m.mu.Lock()
+		m.network, lists[i] = networkVerdict(now.Paths(lists[i]), names), now
+		m.mu.Unlock()
 	}
-	connections, err := slowness.List(func(to netip.AddrPort) bool { return names[to] != "" })
-	if err != nil && m.listed.IsZero() {
-		log.Warn("holt status cannot tell whether this server's network is slow", "error", err)
-	}
+}
+
+func networkVerdict(paths map[netip.AddrPort]slowness.Path, names map[netip.AddrPort]string) string {
 	var faults []string
-	for to, path := range connections.Paths(nil) {
+	for to, path := range paths {
 		if fault := path.Fault(names[to]); fault != "" {
 			faults = append(faults, fault)
 		}
 	}
-	slices.Sort(faults)
-	if m.listed, m.network = time.Now(), ""; len(faults) > 0 {
-		m.network = fmt.Sprintf("slow network: %s; %s", strings.Join(faults, ", "), slowness.NetworkRemedy)
+	if len(faults) == 0 {
+		return ""
 	}
-	return m.network
+	slices.Sort(faults)
+	return fmt.Sprintf("slow network: %s; %s", strings.Join(faults, ", "), slowness.NetworkRemedy)
 }

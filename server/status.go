@@ -44,7 +44,7 @@ func statusOf(s *server) status {
 	}
 	out.Problems = slices.Concat(
 		// Each line is one source of problems. A source must answer at once.
-		s.speed.problems(s.cfg, s.raft, st.Syncs),
+		s.speed.problems(s.cfg, st.Syncs),
 		s.virtualIP.problems(s.cfg.VirtualIP),
 		s.backups.problems(st.Leader == st.Name),
 		startProblems(s.raft),
