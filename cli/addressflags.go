@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server"
 )
@@ -31,8 +32,8 @@ func parsePair[T any](flag, value string, parse func(string) (T, error)) (primar
 }
 
 // addresses returns the addresses of the flag. Without the flag it returns the address that dataDir was used with, if the
-// machine still has it, and otherwise the address of the default route. The family is that of the former address, of like
-// or of a server to join.
+// machine still has it, and otherwise its successor. A new folder gets the address of the default route, in the family of
+// like or of a server to join.
 func (n *nodeFlags) addresses(flag, dataDir string, like netip.Addr) (primary, secondary netip.Addr, err error) {
 	if n.address != "" {
 		return parsePair(flag, n.address, netip.ParseAddr)
@@ -41,7 +42,10 @@ func (n *nodeFlags) addresses(flag, dataDir string, like netip.Addr) (primary, s
 		if !machineLacks(before) {
 			return before, secondary, nil
 		}
-		like = before
+		if primary = successor(before); !primary.IsValid() {
+			err = ownAddress{Addr: before}.missing()
+		}
+		return primary, secondary, err
 	}
 	for _, s := range n.join {
 		url, _ := join.URL(s) // the node's own validation reports it
@@ -55,15 +59,18 @@ func (n *nodeFlags) addresses(flag, dataDir string, like netip.Addr) (primary, s
 	return primary, secondary, err
 }
 
+// outside has an address of each family that only a default route leads to.
+var outside = dualstack.Addrs{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
+
 // defaultAddress returns the address of the default route in the family of like, or the zero value. Without like, IPv4
 // comes first.
 func defaultAddress(like netip.Addr) netip.Addr {
-	for _, outside := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} {
-		if like.IsValid() && like.Is6() != (outside[0] == '[') {
+	for _, to := range outside {
+		if like.IsValid() && like.Is6() != to.Is6() {
 			continue
 		}
 		// Nothing is sent: connecting a datagram socket asks the routing table for the address of the way out.
-		if conn, err := net.Dial("udp", outside); err == nil {
+		if conn, err := net.Dial("udp", netip.AddrPortFrom(to, 9).String()); err == nil {
 			defer conn.Close()
 			return node.StableAddress(conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap())
 		}

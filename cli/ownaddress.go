@@ -8,9 +8,12 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"sync"
-	"syscall"
 	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
@@ -18,16 +21,57 @@ import (
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
-// addressInterval is how often a server or an agent checks that the machine still has its address.
-const addressInterval = 2 * time.Second
+const (
+	// addressInterval is how often a server or an agent checks that the machine still has its address.
+	addressInterval = 2 * time.Second
+	// tentativeWait bounds the wait for IPv6's duplicate address detection, which takes up to 2 s by default.
+	tentativeWait = 5 * time.Second
+	// shortLifetime is above the lifetime of the virtual IP and below that of a lease, in seconds.
+	shortLifetime = 10
+)
 
-// machineLacks reports whether no socket can have the address.
+// machineLacks reports whether no socket can have the address. It waits while the kernel checks a new IPv6 address for
+// duplicates.
 func machineLacks(address netip.Addr) bool {
+	tentative := func(a netlink.Addr) bool {
+		return a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == unix.IFA_F_TENTATIVE
+	}
+	if canBind(address) {
+		return false
+	}
+	for began := time.Now(); machineHas(address, tentative) && time.Since(began) < tentativeWait; {
+		time.Sleep(tentativeWait / 100)
+	}
+	return !canBind(address)
+}
+
+func canBind(address netip.Addr) bool {
 	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(address, 0)))
 	if err == nil {
 		_ = conn.Close() // nothing was sent
 	}
-	return errors.Is(err, syscall.EADDRNOTAVAIL)
+	return !errors.Is(err, unix.EADDRNOTAVAIL)
+}
+
+// machineHas reports whether a link has the address in a state that accept takes.
+func machineHas(address netip.Addr, accept func(netlink.Addr) bool) bool {
+	all, _ := netlink.AddrList(nil, netlink.FAMILY_ALL) // a partial list only delays a move until the next attempt
+	return slices.ContainsFunc(all, func(a netlink.Addr) bool { return a.IP.Equal(address.AsSlice()) && accept(a) })
+}
+
+// successor returns the address that the machine has in place of a lost address, or the zero value. It is the source of the
+// default route, if that is a lasting address of the route's link. Without such an address the kernel falls back on a
+// link-local address, the virtual IP, or the address of a tunnel, and the node would stay there.
+func successor(lost netip.Addr) netip.Addr {
+	next := defaultAddress(lost)
+	routes, err := netlink.RouteGet(outside.For(lost).AsSlice())
+	lasting := func(a netlink.Addr) bool {
+		return a.LinkIndex == routes[0].LinkIndex && uint32(a.PreferedLft) > shortLifetime
+	}
+	if err != nil || len(routes) == 0 || next == lost || !next.IsGlobalUnicast() || !machineHas(next, lasting) {
+		return netip.Addr{}
+	}
+	return next
 }
 
 // certifiedAddress returns the address in the data folder's certificate, or the zero value.
@@ -84,7 +128,7 @@ func (a ownAddress) watch(ctx context.Context) error {
 		}
 		lost := machineLacks(a.Addr)
 		if lost && !a.given {
-			if next := defaultAddress(a.Addr); next.IsValid() && next != a.Addr {
+			if next := successor(a.Addr); next.IsValid() {
 				return fmt.Errorf("the machine's address has changed from %s to %s: the next start takes the new one", a.Addr, next)
 			}
 		}
