@@ -59,12 +59,25 @@ func (b *progressBar) show(step string, done, total int64) {
 	}
 }
 
+// note prints a line above the bar.
+func (b *progressBar) note(line string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.eraseLocked()
+	fmt.Fprintln(b.out, line)
+}
+
 // end erases the bar, and shows nothing afterwards.
 func (b *progressBar) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.eraseLocked()
+	b.ended = true
+}
+
+func (b *progressBar) eraseLocked() {
 	if b.drawn {
 		fmt.Fprint(b.out, "\r\x1b[K")
 	}
-	b.drawn, b.ended = false, true
+	b.drawn = false
 }

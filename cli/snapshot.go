@@ -47,6 +47,7 @@ func oneFile(cmd *cobra.Command, args []string) error {
 func backupClient(c *client.Client, bar *progressBar) *backup.Client {
 	v := backup.NewClient(c)
 	v.Progress = bar.show
+	v.Repeating = func(cause error) { bar.note("the restore begins again: " + cause.Error()) }
 	return v
 }
 

@@ -20,9 +20,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/localcluster"
 )
 
 // TestLargeBackup restores a state of $HOLT_BACKUP_MB that does not compress. With -v it prints times and peak memory.
+// The running cluster has $HOLT_BACKUP_SERVERS servers, each with $HOLT_BACKUP_CPU_PERCENT of a core.
 func TestLargeBackup(t *testing.T) {
 	megabytes, err := strconv.Atoi(cmp.Or(os.Getenv("HOLT_BACKUP_MB"), "10"))
 	must(t, err)
@@ -83,6 +85,11 @@ func restoreBothWays(t *testing.T, writer string, megabytes, agents int) {
 		c := ownCluster(t, harness.Size{Servers: servers})
 		before, err := c.AwaitSameState(within(t, bound))
 		must(t, err)
+		percent, err := strconv.Atoi(cmp.Or(os.Getenv("HOLT_BACKUP_CPU_PERCENT"), "0"))
+		must(t, err)
+		for _, s := range c.Servers() {
+			must(t, localcluster.LimitCPU(c.Local, s.Name, percent))
+		}
 		measured(t, programs.Holt, "snapshot", "restore", file, "--keyring", keys, "--yes", "--kubeconfig", c.Local.Kubeconfig())
 		after, err := c.AwaitSameState(within(t, 10*bound))
 		must(t, err)

@@ -17,13 +17,13 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 )
 
-const restoreAttempts = 3
-
 // Client is the client of a Handler.
 type Client struct {
 	// Progress may be nil.
 	Progress Progress
-	client   *client.Client
+	// Repeating is told why a restore begins again. It may be nil.
+	Repeating func(cause error)
+	client    *client.Client
 }
 
 // NewClient makes a Client that uses c.
@@ -59,8 +59,8 @@ func receive(body io.Reader, path string) (header Header, err error) {
 }
 
 // Restore sends a file to the cluster, and returns what it has done with it. With a ring, which need not be the
-// cluster's own, the file is opened here and sent plain. It begins again after an answer that promises that
-// nothing has changed, because a long restore may meet an election.
+// cluster's own, the file is opened here and sent plain. It begins again after an interruption that has
+// changed nothing, because a long restore may meet an election or a stalled server.
 func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring) (Answer, error) {
 	var done Answer
 	if err := c.checkSize(ctx, path); err != nil {
@@ -69,12 +69,7 @@ func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring)
 	if err := check(path, ring, c.Progress); err != nil {
 		return done, err
 	}
-	open := func() (io.ReadCloser, error) { return opened(path, ring, c.Progress) }
-	request := client.Request{Method: http.MethodPost, Path: PathRestore, Body: open, ContentType: "application/octet-stream"}
-	answer, err := c.client.Stream(ctx, request)
-	for attempt := 1; attempt < restoreAttempts && unchanged(err); attempt++ {
-		answer, err = c.client.Stream(ctx, request)
-	}
+	answer, err := c.send(ctx, func() (io.ReadCloser, error) { return opened(path, ring, c.Progress) })
 	if err != nil {
 		return done, err
 	}
@@ -83,15 +78,6 @@ func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring)
 		return done, fmt.Errorf("the answer is not what was asked for: %w", err)
 	}
 	return done, nil
-}
-
-// unchanged reports whether the last server that was asked has answered with 503. Earlier servers have done nothing.
-func unchanged(err error) bool {
-	if all, ok := err.(interface{ Unwrap() []error }); ok {
-		errs := all.Unwrap()
-		err = errs[len(errs)-1]
-	}
-	return apierrors.IsServiceUnavailable(err)
 }
 
 // checkSize fails if the file is too large for the cluster as it is now.

@@ -128,6 +128,8 @@ func (d *deadlineReader) Read(b []byte) (int, error) {
 	if err := d.ctrl.SetReadDeadline(time.Now().Add(stall)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return 0, err
 	}
+	// HTTP/2 breaks the body at the deadline even if nobody reads, and a slow server may stage for minutes between two reads.
+	defer func() { _ = d.ctrl.SetReadDeadline(time.Time{}) }() // fails as it did above
 	return d.r.Read(b)
 }
 

@@ -20,6 +20,8 @@ const (
 	smallState = 32 << 20
 	// slowPiece is how long a piece may take before the restore slows down. It is a quarter of the default heartbeat timeout.
 	slowPiece = 100 * time.Millisecond
+	// pieceTimeout is longer than the timeout of other writes, because a late piece costs the whole upload.
+	pieceTimeout = time.Minute
 )
 
 // stage brings the body into the log, and returns the size for fsm.Replace. When it returns without an error, all of the
@@ -52,7 +54,9 @@ type pacedLog struct{ Log }
 
 func (l pacedLog) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error) {
 	began := time.Now()
-	res, err := l.Log.ProposeCommand(ctx, c)
+	bounded, cancel := context.WithTimeout(ctx, pieceTimeout)
+	defer cancel()
+	res, err := l.Log.ProposeCommand(bounded, c)
 	if took := time.Since(began); err == nil && took > slowPiece {
 		select {
 		case <-time.After(took):

@@ -11,9 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,7 +21,6 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -120,37 +117,6 @@ func TestARestoreRestsOnlyOnSlowMachines(t *testing.T) {
 				t.Errorf("commands of %s: the restore took %s, %v", each, took, err)
 			}
 		})
-	}
-}
-
-func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "f")
-	if err := os.WriteFile(path, save(t, newCluster(t, "a"), encryption.Ring{}), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	const broken = 0 // the connection ends without an answer
-	for _, answers := range [][]int{{503, 503, 200}, {504}, {503, broken}, {503, 503, 503, 503, 503, 503}} {
-		var asked atomic.Int32
-		handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.Copy(io.Discard, r.Body) // the answer is the same
-			code := answers[min(int(asked.Add(1)), len(answers))-1]
-			if code == broken {
-				panic(http.ErrAbortHandler)
-			}
-			admin.WriteStatus(w, code, "")
-		})
-		one, two := httptest.NewServer(handler), httptest.NewServer(handler)
-		api, err := client.New([]string{one.URL, two.URL}, nil, "test")
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = backup.NewClient(api).Restore(t.Context(), path, encryption.Ring{})
-		if int(asked.Load()) != len(answers) || (err == nil) != slices.Contains(answers, 200) {
-			t.Errorf("with the answers %v: %d requests, %v", answers, asked.Load(), err)
-		}
-		api.Close()
-		one.Close()
-		two.Close()
 	}
 }
 

@@ -1,0 +1,87 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/client"
+)
+
+const (
+	// restoreAttempts lets the timeouts of Raft and of the client grow to their limits, by one false alarm at a time.
+	restoreAttempts = 10
+	// restorePause is the wait for a server that cannot be reached, or that still cleans up after the previous attempt.
+	restorePause = 2 * time.Second
+)
+
+// send uploads a backup and returns the answer. It repeats an attempt only if that has certainly changed nothing.
+func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (io.ReadCloser, error) {
+	for attempt := 1; ; attempt++ {
+		last := &trackedBody{} // of the last server that was asked; earlier servers have done nothing
+		body := func() (io.ReadCloser, error) {
+			file, err := open()
+			last = &trackedBody{Closer: file, r: bufio.NewReader(file)}
+			return last, err
+		}
+		answer, err := c.client.Stream(ctx, client.Request{Method: http.MethodPost, Path: PathRestore, Body: body, ContentType: "application/octet-stream"})
+		if err == nil || ctx.Err() != nil || attempt == restoreAttempts {
+			return answer, err
+		}
+		pause, again := last.repeatable(err, attempt > 1)
+		if !again {
+			return nil, err
+		}
+		if c.Repeating != nil {
+			c.Repeating(err)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil, errors.Join(ctx.Err(), err)
+		}
+	}
+}
+
+// trackedBody notes how much of a backup a transport has taken. No server restores a backup without its last byte.
+type trackedBody struct {
+	io.Closer
+	r            *bufio.Reader
+	begun, ended atomic.Bool
+}
+
+func (b *trackedBody) Read(p []byte) (int, error) {
+	b.begun.Store(true)
+	n, err := b.r.Read(p)
+	if err == nil {
+		_, err = b.r.Peek(1)
+	}
+	if err != nil {
+		b.ended.Store(true)
+	}
+	return n, err
+}
+
+// repeatable reports whether the request with this body is repeated after err, and after which pause.
+func (b *trackedBody) repeatable(err error, repeated bool) (pause time.Duration, again bool) {
+	if all, ok := err.(interface{ Unwrap() []error }); ok {
+		errs := all.Unwrap()
+		err = errs[len(errs)-1]
+	}
+	var answer apierrors.APIStatus
+	switch {
+	case apierrors.IsServiceUnavailable(err):
+		return 0, true // the server waits for a leader by itself
+	case errors.As(err, &answer):
+		return restorePause, repeated && apierrors.IsConflict(err)
+	case b.begun.Load():
+		return 0, !b.ended.Load()
+	}
+	return restorePause, repeated
+}

@@ -1,0 +1,120 @@
+package backup_test
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/backup"
+)
+
+func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "f")
+	// The file is larger than HTTP/2's window, so a server that reads nothing keeps the upload from its end.
+	if err := os.WriteFile(path, save(t, heavy(t, 3, rand.NewChaCha8([32]byte{})), encryption.Ring{}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const brokenDuring, brokenAfter = 0, 1 // the request ends without an answer, during the upload or after it
+	for _, answers := range [][]int{{503, 503, 503, 200}, {504}, {409}, {503, brokenAfter}, {brokenDuring, 409, 200}, slices.Repeat([]int{503}, 10)} {
+		var asked, told atomic.Int32
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			code := answers[min(int(asked.Add(1)), len(answers))-1]
+			if code == brokenDuring {
+				_, _ = io.CopyN(io.Discard, r.Body, 1) // the answer is the same
+				panic(http.ErrAbortHandler)
+			}
+			if _, _ = io.Copy(io.Discard, r.Body); code == brokenAfter {
+				panic(http.ErrAbortHandler)
+			}
+			admin.WriteStatus(w, code, "")
+		}))
+		server.EnableHTTP2 = true
+		server.StartTLS()
+		api, err := client.New([]string{server.URL}, server.Client().Transport.(*http.Transport).TLSClientConfig, "test")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := backup.NewClient(api)
+		c.Repeating = func(error) { told.Add(1) }
+		_, err = c.Restore(t.Context(), path, encryption.Ring{})
+		if int(asked.Load()) != len(answers) || int(told.Load()) < len(answers)-1 || (err == nil) != slices.Contains(answers, 200) {
+			t.Errorf("with the answers %v: %d requests, %d notices, %v", answers, asked.Load(), told.Load(), err)
+		}
+		api.Close()
+		server.Close()
+	}
+}
+
+// pipes is a listener in memory.
+type pipes chan net.Conn
+
+func (p pipes) Accept() (net.Conn, error) {
+	if conn, ok := <-p; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipes) Close() error   { close(p); return nil }
+func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
+
+func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
+	near, far := net.Pipe()
+	p <- far
+	return near, nil
+}
+
+// post restores the body through a Handler and HTTP/2, and returns the status.
+func post(t *testing.T, c *cluster, body io.Reader) int {
+	t.Helper()
+	h := &backup.Handler{Restorer: backup.NewRestorer(c, holding(encryption.Ring{}), here, nil), Log: slog.New(slog.DiscardHandler),
+		Allow: func(*http.Request) bool { return true }, Forwarder: admin.Forwarder{Leader: func() (string, string, bool) { return "s1", "", true }}}
+	var protocols http.Protocols
+	protocols.SetUnencryptedHTTP2(true)
+	listener, server := make(pipes), &http.Server{Handler: http.HandlerFunc(h.Restore), Protocols: &protocols}
+	go func() { _ = server.Serve(listener) }() // until Close
+	defer server.Close()
+	resp, err := (&http.Client{Transport: &http.Transport{DialContext: listener.dial, Protocols: &protocols}}).Post("http://s1", "", body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode
+}
+
+func TestOnlyTheClientsSilenceEndsAnUpload(t *testing.T) {
+	file := save(t, heavy(t, 12, rand.NewChaCha8([32]byte{})), encryption.Ring{})
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.each = func() { time.Sleep(20 * time.Second) }
+		if code := post(t, c, bytes.NewReader(file)); code != http.StatusOK || c.View().Len() != 12 {
+			t.Errorf("slow servers answer %d, and have %d objects", code, c.View().Len())
+		}
+		c = newCluster(t, "mine")
+		silent, w := io.Pipe()
+		time.AfterFunc(time.Hour, func() { w.Close() })
+		began := time.Now()
+		code := post(t, c, struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(bytes.NewReader(file[:10<<20]), silent), silent})
+		if code == http.StatusOK || time.Since(began) >= time.Hour || c.names() != "mine " || c.View().Staged() != "" {
+			t.Errorf("a silent client gets %d after %s, and leaves %s, staged %q", code, time.Since(began), c.names(), c.View().Staged())
+		}
+	})
+}
