@@ -52,6 +52,8 @@ type leases struct {
 	c     *harness.Cluster
 	hosts map[string]localcluster.Host
 	lives string // of the containers before any change
+	// carried says that the hosts are in another network, which this machine does not reach.
+	carried bool
 }
 
 func newLeases(t *testing.T, size harness.Size) *leases {
@@ -78,19 +80,44 @@ func mustRun(t *testing.T, program string, args ...string) {
 	}
 }
 
-// renumber replaces the address of the host's link by the one that is 20 higher.
+// onLink returns the address in the subnet of a that ends with last. Local clusters have a /24 and a /64.
+func onLink(a string, last func(byte) byte) netip.Prefix {
+	b := netip.MustParseAddr(a).AsSlice()
+	b[len(b)-1] = last(b[len(b)-1])
+	next, _ := netip.AddrFromSlice(b)
+	if next.Is6() {
+		return netip.PrefixFrom(next, 64)
+	}
+	return netip.PrefixFrom(next, 24)
+}
+
+func gatewayOf(a string) string { return onLink(a, func(byte) byte { return 1 }).Addr().String() }
+
+// elsewhere maps an address to another network: 10.87.3.11 to 10.88.3.11, and fd68:a57:3::b to fd68:a58:3::b.
+func elsewhere(a string) string {
+	return strings.NewReplacer("10.87.", "10.88.", ":a57:", ":a58:").Replace(a)
+}
+
+// renumber replaces the address of the host's link by the address that is 20 higher.
 func (l *leases) renumber(name string) {
 	l.t.Helper()
 	h := l.hosts[name]
-	next := netip.MustParseAddr(h.Address).As4()
-	next[3] += 20
-	gateway, err := l.c.Gateway()
-	must(l.t, err)
-	mustRun(l.t, "ip", "-n", h.NetNS, "address", "del", h.Address+"/24", "dev", "eth0")
-	mustRun(l.t, "ip", "-n", h.NetNS, "address", "add", netip.AddrFrom4(next).String()+"/24", "dev", "eth0")
-	mustRun(l.t, "ip", "-n", h.NetNS, "route", "replace", "default", "via", gateway.String())
-	h.Address = netip.AddrFrom4(next).String()
+	next := onLink(h.Address, func(b byte) byte { return b + 20 })
+	mustRun(l.t, "ip", "-n", h.NetNS, "address", "del", fmt.Sprint(h.Address, "/", next.Bits()), "dev", "eth0")
+	h.Address = next.Addr().String()
+	mustRun(l.t, "ip", "-n", h.NetNS, "address", "add", next.String(), "dev", "eth0")
+	mustRun(l.t, "ip", "-n", h.NetNS, "route", "replace", "default", "via", gatewayOf(h.Address))
 	l.hosts[name] = h
+}
+
+// carry moves the stopped host to a network whose router drops every packet. The host gets its addresses in start.
+func (l *leases) carry(name string) {
+	l.t.Helper()
+	h := l.hosts[name]
+	h.Address = elsewhere(h.Address)
+	mustRun(l.t, "ip", "-n", h.NetNS, "address", "flush", "dev", "eth0", "scope", "global")
+	mustRun(l.t, "ip", "-n", h.NetNS, "neighbor", "replace", gatewayOf(h.Address), "lladdr", "02:00:00:00:00:01", "dev", "eth0")
+	l.hosts[name], l.carried = h, true
 }
 
 // renumberRunning changes the address under a process that has no flag for it, and waits until the process has ended.
@@ -126,8 +153,14 @@ func (l *leases) start(name, join string) {
 			if at := slices.Index(command, "--join"); at >= 0 && join != "" {
 				command[at+1] = join
 			}
+			if at := slices.Index(command, "--virtual-ip"); at >= 0 && l.carried {
+				command[at+1] = elsewhere(command[at+1].(string))
+			}
 			h["address"], h["command"] = l.hosts[name].Address, command
 		}
+	}
+	if l.carried {
+		record["gateway"] = elsewhere(record["gateway"].(string))
 	}
 	data, err = json.Marshal(record)
 	must(l.t, errors.Join(err, os.WriteFile(file, data, 0o600)))
@@ -141,12 +174,13 @@ func (l *leases) stop(name string) {
 	must(l.t, l.c.Local.KillProcess(within(l.t, bound), name))
 }
 
-// await repeats a command of kubectl with the kubeconfig of server-1, until it prints the text.
+// await repeats a command of kubectl on server-1 with its kubeconfig, until it prints the text.
 func (l *leases) await(text string, args ...string) {
 	l.t.Helper()
-	args = append([]string{"--kubeconfig", filepath.Join(l.c.Local.Dir(), "hosts/server-1/data/admin.kubeconfig"), "--request-timeout=5s"}, args...)
-	must(l.t, harness.Await(within(l.t, bound), "kubectl "+strings.Join(args[3:], " ")+" prints "+text, func(ctx context.Context) error {
-		if out, err := exec.CommandContext(ctx, programs.Kubectl, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), text) {
+	command := append([]string{"netns", "exec", l.hosts["server-1"].NetNS, programs.Kubectl, "--request-timeout=5s",
+		"--kubeconfig", filepath.Join(l.c.Local.DataDir("server-1"), "admin.kubeconfig")}, args...)
+	must(l.t, harness.Await(within(l.t, bound), "kubectl "+strings.Join(args, " ")+" prints "+text, func(ctx context.Context) error {
+		if out, err := exec.CommandContext(ctx, "ip", command...).CombinedOutput(); err != nil || !strings.Contains(string(out), text) {
 			return fmt.Errorf("%v: %s", err, out)
 		}
 		return nil
@@ -194,21 +228,27 @@ func TestSoleServerAndAgentChangeAddresses(t *testing.T) {
 	l.checkWhole()
 }
 
-// TestClusterChangesAddresses moves one server of three, and then all machines at once.
+// TestClusterChangesAddresses moves one server of three, and then all machines at once to another network.
 func TestClusterChangesAddresses(t *testing.T) {
-	l := newLeases(t, harness.Size{Servers: 3, Agents: 1, Combined: true})
-	l.stop("server-1")
-	l.renumber("server-1")
-	l.start("server-1", "")
-	l.checkWhole()
+	for _, family := range []localcluster.IPFamily{localcluster.IPv4, localcluster.IPv6, localcluster.DualStack} {
+		t.Run(string(family), func(t *testing.T) {
+			l := newLeases(t, harness.Size{Servers: 3, Agents: 1, Combined: true, IPFamily: family})
+			l.stop("server-1")
+			l.renumber("server-1")
+			l.start("server-1", "")
+			l.checkWhole()
+			l.renumberRunning("server-1")
+			l.start("server-1", "")
+			l.checkWhole()
 
-	l.renumberRunning("server-1")
-	for _, name := range []string{"server-2", "server-3", "agent-1"} {
-		l.stop(name)
-		l.renumber(name)
+			for name := range l.hosts {
+				l.stop(name)
+				l.carry(name)
+			}
+			for name := range l.hosts {
+				l.start(name, harness.URL(l.hosts["server-1"]))
+			}
+			l.checkWhole()
+		})
 	}
-	for name := range l.hosts {
-		l.start(name, l.hosts["server-1"].Address)
-	}
-	l.checkWhole()
 }
