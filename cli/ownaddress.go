@@ -30,18 +30,12 @@ const (
 	shortLifetime = 10
 )
 
-// machineLacks reports whether no socket can have the address. It waits while the kernel checks a new IPv6 address for
-// duplicates.
+// machineLacks reports whether no socket can have the address.
 func machineLacks(address netip.Addr) bool {
-	tentative := func(a netlink.Addr) bool {
-		return a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == unix.IFA_F_TENTATIVE
-	}
 	if canBind(address) {
 		return false
 	}
-	for began := time.Now(); machineHas(address, tentative) && time.Since(began) < tentativeWait; {
-		time.Sleep(tentativeWait / 100)
-	}
+	awaitTentative(func(a netlink.Addr) bool { return a.IP.Equal(address.AsSlice()) })
 	return !canBind(address)
 }
 
@@ -53,22 +47,35 @@ func canBind(address netip.Addr) bool {
 	return !errors.Is(err, unix.EADDRNOTAVAIL)
 }
 
-// machineHas reports whether a link has the address in a state that accept takes.
-func machineHas(address netip.Addr, accept func(netlink.Addr) bool) bool {
+// awaitTentative waits while the kernel checks a matching IPv6 address for duplicates. Until then no socket can use it.
+func awaitTentative(matches func(netlink.Addr) bool) {
+	tentative := func(a netlink.Addr) bool {
+		return matches(a) && a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == unix.IFA_F_TENTATIVE
+	}
+	for began := time.Now(); machineHas(tentative) && time.Since(began) < tentativeWait; {
+		time.Sleep(tentativeWait / 100)
+	}
+}
+
+func machineHas(matches func(netlink.Addr) bool) bool {
 	all, _ := netlink.AddrList(nil, netlink.FAMILY_ALL) // a partial list only delays a move until the next attempt
-	return slices.ContainsFunc(all, func(a netlink.Addr) bool { return a.IP.Equal(address.AsSlice()) && accept(a) })
+	return slices.ContainsFunc(all, matches)
 }
 
 // successor returns the address that the machine has in place of a lost address, or the zero value. It is the source of the
 // default route, if that is a lasting address of the route's link. Without such an address the kernel falls back on a
 // link-local address, the virtual IP, or the address of a tunnel, and the node would stay there.
 func successor(lost netip.Addr) netip.Addr {
-	next := defaultAddress(lost)
 	routes, err := netlink.RouteGet(outside.For(lost).AsSlice())
-	lasting := func(a netlink.Addr) bool {
-		return a.LinkIndex == routes[0].LinkIndex && uint32(a.PreferedLft) > shortLifetime
+	if err != nil || len(routes) == 0 {
+		return netip.Addr{}
 	}
-	if err != nil || len(routes) == 0 || next == lost || !next.IsGlobalUnicast() || !machineHas(next, lasting) {
+	lasting := func(a netlink.Addr) bool {
+		return a.LinkIndex == routes[0].LinkIndex && a.IP.IsGlobalUnicast() && uint32(a.PreferedLft) > shortLifetime
+	}
+	awaitTentative(lasting)
+	next := defaultAddress(lost)
+	if next == lost || !machineHas(func(a netlink.Addr) bool { return a.IP.Equal(next.AsSlice()) && lasting(a) }) {
 		return netip.Addr{}
 	}
 	return next

@@ -39,6 +39,7 @@ func TestAMachineMovesOnlyToALastingAddressOfItsUplink(t *testing.T) {
 		"only the virtual IP":   {ipv4, "ip address add 10.2.0.10/32 dev up0 valid_lft 3 preferred_lft 3" + via4, ""},
 		"only a container link": {ipv4, "ip address add 172.17.0.1/16 dev other" + via4, ""},
 		"a new prefix":          {ipv6, "ip address add fd00:2::5/64 dev up0 nodad" + via6, "fd00:2::5"},
+		"a tentative prefix":    {ipv6, "ip address add fd7a::5/128 dev other nodad; ip address add fd00:2::5/64 dev up0" + via6, "fd00:2::5"},
 		"no prefix":             {ipv6, "ip address add fe80::5/64 dev up0 nodad" + via6, ""},
 		"only a tunnel":         {ipv6, "ip address add fd7a::5/128 dev other nodad" + via6, ""},
 		"a deprecated address":  {ipv6, "ip address add fd00:2::5/64 dev up0 nodad preferred_lft 0" + via6, ""},
