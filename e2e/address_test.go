@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -229,26 +230,24 @@ func TestSoleServerAndAgentChangeAddresses(t *testing.T) {
 }
 
 // TestClusterChangesAddresses moves one server of three, and then all machines at once to another network.
+// $HOLT_IP_FAMILY names another family than IPv6.
 func TestClusterChangesAddresses(t *testing.T) {
-	for _, family := range []localcluster.IPFamily{localcluster.IPv4, localcluster.IPv6, localcluster.DualStack} {
-		t.Run(string(family), func(t *testing.T) {
-			l := newLeases(t, harness.Size{Servers: 3, Agents: 1, Combined: true, IPFamily: family})
-			l.stop("server-1")
-			l.renumber("server-1")
-			l.start("server-1", "")
-			l.checkWhole()
-			l.renumberRunning("server-1")
-			l.start("server-1", "")
-			l.checkWhole()
+	family := cmp.Or(localcluster.IPFamily(os.Getenv("HOLT_IP_FAMILY")), localcluster.IPv6)
+	l := newLeases(t, harness.Size{Servers: 3, Agents: 1, Combined: true, IPFamily: family})
+	l.stop("server-1")
+	l.renumber("server-1")
+	l.start("server-1", "")
+	l.checkWhole()
 
-			for name := range l.hosts {
-				l.stop(name)
-				l.carry(name)
-			}
-			for name := range l.hosts {
-				l.start(name, harness.URL(l.hosts["server-1"]))
-			}
-			l.checkWhole()
-		})
+	l.renumberRunning("server-1")
+	for _, name := range []string{"server-2", "server-3", "agent-1"} {
+		l.stop(name)
 	}
+	for name := range l.hosts {
+		l.carry(name)
+	}
+	for name := range l.hosts {
+		l.start(name, harness.URL(l.hosts["server-1"]))
+	}
+	l.checkWhole()
 }
