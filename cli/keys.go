@@ -142,7 +142,7 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 func markSaved(cmd *cobra.Command, c *client.Client, id string) {
 	keys := markKeys(cmd, c, keyring.Marks{Saved: []string{id}})
 	if slices.ContainsFunc(keys, func(key keyring.Entry) bool { return key.ID == id && !key.Exported }) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and the backup needs it. Run: holt keys export > keyring.json\n", id)
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and the backup needs it. Run: %s\n", id, keyring.ExportCommand(id))
 	}
 }
 

@@ -160,7 +160,7 @@ func (b backups) problems(leads bool) []overview.OwnProblem {
 		case !leads || !key.Saved:
 			continue
 		}
-		return []overview.OwnProblem{{Severity: overview.Warning, Command: "holt keys export > keyring.json",
+		return []overview.OwnProblem{{Severity: overview.Warning, Command: keyring.ExportCommand(key.ID),
 			Reason: fmt.Sprintf("%s with key %s, which has never been exported: they are lost with the servers", where, key.ID)}}
 	}
 	return nil

@@ -167,7 +167,8 @@ func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
 		want := func(when string, warning bool) {
 			t.Helper()
 			report, err := cl.Fetch(t.Context(), overview.Path)
-			if check(t, err); bytes.Contains(report, []byte("never been exported")) != warning {
+			if check(t, err); bytes.Contains(report, []byte("never been exported")) != warning ||
+				bytes.Contains(report, []byte("keyring.json")) { // the advice must not overwrite a key ring
 				t.Errorf("S3 %q, %s: %s", c.SnapshotS3, when, report)
 			}
 		}

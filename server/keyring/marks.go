@@ -15,6 +15,10 @@ type Marks struct{ Saved, Exported []string }
 // Query is the query of a request to PathMarks.
 func (m Marks) Query() string { return url.Values{"saved": m.Saved, "exported": m.Exported}.Encode() }
 
+// ExportCommand is the advice for a key that has never been exported. The file has the key's name, because the shell
+// overwrites it: keyring.json may be the server's own ring, or the last export of a dropped key.
+func ExportCommand(id string) string { return "(umask 077; holt keys export > keys-" + id + ".json)" }
+
 // Marked returns the listing with the marks set. Keys that are not listed are ignored.
 func (l Listing) Marked(m Marks) Listing {
 	l = slices.Clone(l)
