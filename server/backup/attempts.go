@@ -62,8 +62,10 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 	if err == nil {
 		_, err = b.r.Peek(1)
 	}
-	if err != nil {
+	if errors.Is(err, io.EOF) {
 		b.ended.Store(true)
+	} else if err != nil {
+		return 0, err // the bytes may be the last
 	}
 	return n, err
 }

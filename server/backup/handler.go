@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
@@ -93,8 +94,8 @@ func (h *Handler) Restore(w http.ResponseWriter, r *http.Request) {
 	if !h.admit(w, r, http.MethodPost) {
 		return
 	}
-	ctrl := http.NewResponseController(w)
-	body := &deadlineReader{r: http.MaxBytesReader(w, r.Body, maxFile), ctrl: ctrl}
+	body := &deadlineReader{r: http.MaxBytesReader(w, r.Body, maxFile), ctrl: http.NewResponseController(w)}
+	defer body.detach()
 	h.Forwarder.OnLeader(w, r, body, handlerErrors, func(ctx context.Context, file io.Reader) (any, error) {
 		h.Log.Warn("a snapshot is being restored", "from", r.RemoteAddr)
 		done, err := h.Restorer.Restore(ctx, file)
@@ -120,17 +121,35 @@ func (h *Handler) takesLarge(w http.ResponseWriter, r *http.Request) {
 
 // deadlineReader gives a client time for each part, as deadlineWriter does.
 type deadlineReader struct {
-	r    io.Reader
-	ctrl *http.ResponseController
+	r io.Reader
+
+	mu   sync.Mutex
+	ctrl *http.ResponseController // nil after detach; guarded by mu
 }
 
 func (d *deadlineReader) Read(b []byte) (int, error) {
-	if err := d.ctrl.SetReadDeadline(time.Now().Add(stall)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+	if err := d.setDeadline(time.Now().Add(stall)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return 0, err
 	}
 	// HTTP/2 breaks the body at the deadline even if nobody reads, and a slow server may stage for minutes between two reads.
-	defer func() { _ = d.ctrl.SetReadDeadline(time.Time{}) }() // fails as it did above
+	defer func() { _ = d.setDeadline(time.Time{}) }() // a failure shows in the next read
 	return d.r.Read(b)
+}
+
+func (d *deadlineReader) setDeadline(at time.Time) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.ctrl == nil {
+		return http.ErrBodyReadAfterClose
+	}
+	return d.ctrl.SetReadDeadline(at)
+}
+
+// detach is called before the handler returns. The transport to the leader may read later, when ctrl would panic.
+func (d *deadlineReader) detach() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.ctrl = nil
 }
 
 // List answers with the scheduled files.

@@ -3,6 +3,7 @@ package backup_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -80,10 +81,10 @@ func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
 }
 
 // post restores the body through a Handler and HTTP/2, and returns the status.
-func post(t *testing.T, c *cluster, body io.Reader) int {
+func post(t *testing.T, c *cluster, f admin.Forwarder, body io.Reader) int {
 	t.Helper()
 	h := &backup.Handler{Restorer: backup.NewRestorer(c, holding(encryption.Ring{}), here, nil), Log: slog.New(slog.DiscardHandler),
-		Allow: func(*http.Request) bool { return true }, Forwarder: admin.Forwarder{Leader: func() (string, string, bool) { return "s1", "", true }}}
+		Allow: func(*http.Request) bool { return true }, Forwarder: f}
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
 	listener, server := make(pipes), &http.Server{Handler: http.HandlerFunc(h.Restore), Protocols: &protocols}
@@ -99,22 +100,44 @@ func post(t *testing.T, c *cluster, body io.Reader) int {
 
 func TestOnlyTheClientsSilenceEndsAnUpload(t *testing.T) {
 	file := save(t, heavy(t, 12, rand.NewChaCha8([32]byte{})), encryption.Ring{})
+	leads := admin.Forwarder{Leader: func() (string, string, bool) { return "s1", "", true }}
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.each = func() { time.Sleep(20 * time.Second) }
-		if code := post(t, c, bytes.NewReader(file)); code != http.StatusOK || c.View().Len() != 12 {
+		if code := post(t, c, leads, bytes.NewReader(file)); code != http.StatusOK || c.View().Len() != 12 {
 			t.Errorf("slow servers answer %d, and have %d objects", code, c.View().Len())
 		}
 		c = newCluster(t, "mine")
 		silent, w := io.Pipe()
 		time.AfterFunc(time.Hour, func() { w.Close() })
 		began := time.Now()
-		code := post(t, c, struct {
+		code := post(t, c, leads, struct {
 			io.Reader
 			io.Closer
 		}{io.MultiReader(bytes.NewReader(file[:10<<20]), silent), silent})
 		if code == http.StatusOK || time.Since(began) >= time.Hour || c.names() != "mine " || c.View().Staged() != "" {
 			t.Errorf("a silent client gets %d after %s, and leaves %s, staged %q", code, time.Since(began), c.names(), c.View().Staged())
+		}
+	})
+}
+
+// lostLeader is a transport that fails in the middle of an upload, and keeps the rest of the body.
+type lostLeader struct{ rest io.Reader }
+
+func (l *lostLeader) RoundTrip(r *http.Request) (*http.Response, error) {
+	l.rest = r.Body
+	_, err := io.CopyN(io.Discard, r.Body, 3<<20)
+	return nil, errors.Join(err, net.ErrClosed)
+}
+
+func TestATransportMayReadAForwardedUploadAfterTheAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := &lostLeader{}
+		follows := admin.Forwarder{Leader: func() (string, string, bool) { return "s2", "s2", false }, Transport: leader}
+		code := post(t, newCluster(t), follows, bytes.NewReader(make([]byte, 8<<20)))
+		synctest.Wait()
+		if _, err := io.Copy(io.Discard, leader.rest); code != http.StatusServiceUnavailable || err == nil {
+			t.Errorf("the answer is %d, and the rest of the body ends with %v", code, err)
 		}
 	})
 }
