@@ -1,14 +1,20 @@
 package reset
 
 import (
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/pki"
 )
 
 // The cluster does not answer, as when somebody resets a server in order to restore it.
@@ -38,5 +44,30 @@ func TestTheOnlyKeysStay(t *testing.T) {
 	}
 	if slices.Sort(left); !slices.Equal(left, []string{"first", "second"}) {
 		t.Errorf("the folder has files with %q", left)
+	}
+}
+
+// A removed server has missed the later rotations, so the cluster may have dropped the keys of its backups.
+func TestTheKeysOfARemovedServerStay(t *testing.T) {
+	server := machine.Role{Name: machine.Server, Present: true, Settings: map[string]string{"data-dir": t.TempDir()}}
+	authority, err := pki.NewAuthority(time.Now())
+	must(t, err)
+	pair, err := authority.Issue(pki.Subject{User: "a", Groups: []string{pki.ServersGroup}, IPs: []net.IP{{127, 0, 0, 1}}}, time.Now())
+	must(t, err)
+	id := pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}
+	must(t, id.Save(server.Path("tls")))
+	answers := map[string][]byte{join.PathCA: authority.CertPEM, join.PathMembers: []byte(`{"leader": "b", "members": [{"name": "b"}]}`)}
+	cluster := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(answers[r.URL.Path]) }))
+	cluster.TLS, err = id.ServerTLS()
+	must(t, err)
+	cluster.StartTLS()
+	defer cluster.Close()
+	must(t, id.SaveKubeconfig(server.Path("admin.kubeconfig"), cluster.URL, "a"))
+	shell(t, server.Path(""), "mkdir raft; touch lock keyring.json")
+
+	var out strings.Builder
+	must(t, Run(t.Context(), machine.Machine{Server: server}, Options{DryRun: true, Out: &out}))
+	if !strings.Contains(out.String(), "backups need these keys") {
+		t.Errorf("the reset says:\n%s", &out)
 	}
 }

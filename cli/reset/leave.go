@@ -27,12 +27,11 @@ var errOtherCluster = errors.New("the kubeconfig belongs to another cluster than
 
 // cluster is the cluster that the machine leaves.
 type cluster struct {
-	api      *client.Client
-	admin    bool
-	survives bool              // it has a leader, and does not end with this server
-	removal  []step            // of the server, if it is a member
-	node     string            // the Node to delete, if any
-	claims   map[string]string // by the name of their volume
+	api     *client.Client
+	admin   bool
+	removal []step            // of the server, if it is a member
+	node    string            // the Node to delete, if any
+	claims  map[string]string // by the name of their volume
 }
 
 func (c *cluster) close() {
@@ -75,7 +74,6 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 		if c.removal, last, err = c.planRemoval(ctx, p, m.Server, o.Force); err != nil {
 			return err
 		}
-		c.survives = !last
 	}
 	if hasNode {
 		var cert *x509.Certificate

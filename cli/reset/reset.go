@@ -69,7 +69,8 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 	p.steps = append(p.steps, c.removal...)
 	planStop(&p, m)
 	c.planNodeDeletion(&p)
-	if !c.survives || o.Force { // with --force all servers can be reset at once, each relying on the others
+	// Only a member is sure to share its keys with the others. With --force all members can be reset at once.
+	if c.removal == nil || o.Force {
 		if err := planKeys(&p, m.Server); err != nil {
 			return err
 		}
