@@ -29,14 +29,14 @@ var everything = fsm.Key{Resource: pods}
 
 // New returns the controller. Of the pods that have ended it keeps threshold; zero keeps all.
 func New(threshold int) controllers.Controller {
-	var gone podutil.Silence
+	gone := goneNodes{}
 	return controllers.Controller{
 		Name:  "pod-garbage-collector",
-		Begin: gone.Forget,
+		Begin: func() { clear(gone) },
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			pods: controllers.Self,
 			nodes: func(v fsm.View, node *fsm.Object) []fsm.Key {
-				gone.Hear(node.Value.(*corev1.Node))
+				delete(gone, node.Name) // the name may have been in use again
 				return podsOn(v, node)
 			},
 			"namespaces": func(fsm.View, *fsm.Object) []fsm.Key { return []fsm.Key{everything} },
@@ -47,11 +47,21 @@ func New(threshold int) controllers.Controller {
 				trim(v, &p, threshold)
 				p.At(now.Add(look))
 			} else if o, ok := v.Get(key); ok {
-				collect(v, &p, o.Value.(*corev1.Pod), &gone, now)
+				collect(v, &p, o.Value.(*corev1.Pod), gone, now)
 			}
 			return p
 		},
 	}
+}
+
+// goneNodes has the time at which this leader first missed a Node. The Node's agent gets no permit from then on.
+type goneNodes map[string]time.Time
+
+func (g goneNodes) since(name string, now time.Time) time.Time {
+	if _, known := g[name]; !known {
+		g[name] = now
+	}
+	return g[name]
 }
 
 func podsOn(v fsm.View, node *fsm.Object) []fsm.Key {
@@ -63,11 +73,11 @@ func podsOn(v fsm.View, node *fsm.Object) []fsm.Key {
 }
 
 // collect removes a pod that is lost to everybody, in two steps.
-func collect(v fsm.View, p *controllers.Plan, pod *corev1.Pod, gone *podutil.Silence, now time.Time) {
+func collect(v fsm.View, p *controllers.Plan, pod *corev1.Pod, gone goneNodes, now time.Time) {
 	node, placed := v.Get(fsm.Key{Resource: nodes, Name: pod.Spec.NodeName})
 	orphaned := pod.Spec.NodeName != "" && !placed
 	if orphaned && fence.Exclusive(pod) {
-		if dead, _ := gone.Dead(v, pod, now); now.Before(dead) { // the machine may be there still
+		if dead := gone.since(pod.Spec.NodeName, now).Add(fence.Dead(pod)); now.Before(dead) { // the machine may be there still
 			p.At(dead)
 			return
 		}

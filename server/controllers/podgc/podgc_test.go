@@ -74,6 +74,12 @@ func TestPodThatMustNotRunTwiceOfANodeThatIsGone(t *testing.T) {
 	})
 	w.Delete(ct.Get[*corev1.Node](w.Cluster, "n1"))
 	w.settle()
+	w.Now = w.Now.Add(10 * time.Second)
+	w.Create(ct.Node("n1", 10, w.Now)) // the agent registers again, and gets a permit
+	w.Delete(ct.Get[*corev1.Node](w.Cluster, "n1"))
+	w.settle()
+	w.Now = w.Now.Add(10 * time.Second)
+	w.settle()
 	pod := ct.Get[*corev1.Pod](w.Cluster, "p")
 	if pod.DeletionTimestamp != nil || pod.Status.Phase != corev1.PodRunning {
 		t.Fatal("its name is free already")
