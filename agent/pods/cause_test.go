@@ -15,16 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/fence"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/status"
 )
 
 // sinceBoot returns the deadline that is d from now.
-func sinceBoot(d time.Duration) time.Duration {
-	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now)
-	return time.Duration(now.Nano()) + d
-}
+func sinceBoot(d time.Duration) time.Duration { return fence.SinceBoot() + d }
 
 func (n *node) must(err error) {
 	n.Helper()
@@ -183,6 +180,31 @@ func TestARenewalBeforeTheShimRunsIsNotLost(t *testing.T) {
 	n.api.create(newPod("armed", container("main", "sleep")))
 	n.waitReady("freed")
 	n.await("the other pod to be fenced", func() bool { return n.api.hasEvent("Fenced") })
+}
+
+// The pod may have been replaced after its permit had expired. Only the next Await finds that out; renewals are for the node.
+func TestARenewalDoesNotReviveAnExpiredPermit(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.stop()
+	var asked atomic.Int32
+	n.permits = permitFunc(func(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
+		if asked.Add(1) > 1 {
+			<-ctx.Done()
+			return 0, ctx.Err()
+		}
+		return 1, n.Renew(ctx, pod.UID, sinceBoot(time.Hour))
+	})
+	n.start()
+	pod := newPod("replaced", container("main", "sleep"))
+	n.api.create(pod)
+	n.await("the second question", func() bool {
+		_ = n.Renew(t.Context(), pod.UID, sinceBoot(time.Hour)) // fails while the shim dies
+		if n.api.hasEvent("Started") {
+			t.Fatal("the pod runs")
+		}
+		return asked.Load() > 1
+	})
 }
 
 // The shim does not answer the new agent for a while. The container must still get its signal, and time to exit.

@@ -67,9 +67,14 @@ func (d *shimDeadline) fencedFor() time.Duration {
 	if until == 0 {
 		return -forever
 	}
+	return uptime() - (until - protocol.EndEarly)
+}
+
+// uptime reads the clock of deadlines.
+func uptime() time.Duration {
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // fails only for an unknown clock
-	return time.Duration(now.Nano()) - (until - protocol.EndEarly)
+	return time.Duration(now.Nano())
 }
 
 // fencing reports whether the shim was killing its containers at any time since began. That lasts for protocol.EndEarly.

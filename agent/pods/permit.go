@@ -38,10 +38,13 @@ type permit struct {
 	renewed bool          // since await began; guarded by mu
 }
 
+// renew leaves an expired deadline alone. The pod may have been replaced since, and only await finds that out.
 func (p *permit) renew(until time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.until, p.renewed = until, true
+	if until == 0 || p.until == 0 || p.until > uptime() {
+		p.until, p.renewed = until, true
+	}
 }
 
 func (p *permit) latest() time.Duration {
@@ -51,19 +54,19 @@ func (p *permit) latest() time.Duration {
 }
 
 // await waits until the pod may run. A renewal that comes meanwhile decides whether the pod has a deadline, because it is
-// based on a newer version of the pod. Of two deadlines the later counts.
+// based on a newer version of the pod.
 func (p *permit) await(ctx context.Context, from Permits, pod *corev1.Pod) error {
 	if from == nil {
 		p.renew(0)
 		return nil
 	}
 	p.mu.Lock()
-	p.renewed = false
+	p.until, p.renewed = 0, false
 	p.mu.Unlock()
 	until, err := from.Await(ctx, pod)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err == nil && (!p.renewed || p.until != 0 && until > p.until) {
+	if err == nil && (!p.renewed || p.until != 0 && until != 0) {
 		p.until = until
 	}
 	return err
