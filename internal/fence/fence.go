@@ -53,8 +53,8 @@ func Term(pod *corev1.Pod) time.Duration {
 	return max(least, shortest)
 }
 
-// Dead is how long after its node was given up no process of the pod is left. Tolerations may have been added that the
-// agent does not know of; they can only make it longer.
+// Dead is how long after its node was given up no process of the pod is left. The agent may not know of a change
+// of the tolerations, so validation refuses a change that shortens this time.
 func Dead(pod *corev1.Pod) time.Duration {
 	_, longest := tolerated(pod)
 	term := max(least, longest)

@@ -44,10 +44,8 @@ func pod() *Kind {
 		Warnings:       warn(warnings.Pod),
 		Validate:       validatePod,
 		ValidateCreate: validateNewPod,
-		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
-			return podspec.ValidateUpdate(&obj.(*corev1.Pod).Spec, &old.(*corev1.Pod).Spec, field.NewPath("spec"))
-		},
-		GracePeriod: podGrace,
+		ValidateUpdate: validatePodUpdate,
+		GracePeriod:    podGrace,
 		Subresources: map[string]Subresource{
 			"status":              podStatus(gvk, newBody),
 			"binding":             binding(),
@@ -95,6 +93,17 @@ func validateNewPod(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
+func validatePodUpdate(obj, stored fsm.Value) field.ErrorList {
+	p, old, path := obj.(*corev1.Pod), stored.(*corev1.Pod), field.NewPath("spec")
+	errs := podspec.ValidateUpdate(&p.Spec, &old.Spec, path)
+	if old.Spec.NodeName != "" && fence.Fenced(p) && fence.Dead(p) < fence.Dead(old) {
+		errs = append(errs, field.Forbidden(path.Child("tolerations"), "a fenced pod cannot tolerate an unreachable node for less time, "+
+			"because a node that is cut off would not learn of that. Change the StatefulSet's template. If the machine is off, "+
+			"taint its Node with "+corev1.TaintNodeOutOfService+":NoExecute"))
+	}
+	return errs
+}
+
 func startPod(p *corev1.Pod) {
 	p.Status = corev1.PodStatus{Phase: corev1.PodPending, QOSClass: podspec.QOS(&p.Spec)}
 }
@@ -109,7 +118,8 @@ func validatePod(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
-// podGrace is zero for a pod that no node runs, or that has ended: there is nothing to wait for.
+// podGrace is zero for a pod that no node runs, or that has ended: there is nothing to wait for. A pod that must not run
+// twice gets a second at least, so its object stays until its node confirms the end.
 func podGrace(obj fsm.Value) int64 {
 	p := obj.(*corev1.Pod)
 	if p.Spec.NodeName == "" || p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed {
@@ -118,7 +128,7 @@ func podGrace(obj fsm.Value) int64 {
 	if p.Spec.TerminationGracePeriodSeconds == nil {
 		return corev1.DefaultTerminationGracePeriodSeconds
 	}
-	if seconds := *p.Spec.TerminationGracePeriodSeconds; seconds >= 0 {
+	if seconds := *p.Spec.TerminationGracePeriodSeconds; seconds > 0 || seconds == 0 && !fence.Exclusive(p) {
 		return seconds
 	}
 	return 1
