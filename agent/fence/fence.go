@@ -96,14 +96,14 @@ func (f *Fence) Await(ctx context.Context, pod *corev1.Pod) (time.Duration, erro
 	return 0, nil
 }
 
-// check fails if the pod was replaced while the node was lost, which the agent may not have heard yet. It comes after the
-// question about the node: a yes that is younger than the replacement is followed by a look that sees it.
+// check fails if the pod was deleted while the node was lost, which the agent may not have heard yet. It comes after the
+// question about the node, so it sees every deletion that came before the yes.
 func (f *Fence) check(ctx context.Context, pod *corev1.Pod) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	now, err := f.cfg.Pod(ctx, pod.Namespace, pod.Name)
-	if err == nil && now.UID != pod.UID {
-		err = errors.New("another pod has its name")
+	if err == nil && (now.UID != pod.UID || now.DeletionTimestamp != nil) {
+		err = errors.New("the pod is being deleted, or another pod has its name")
 	}
 	return err
 }

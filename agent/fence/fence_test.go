@@ -26,7 +26,7 @@ type world struct {
 	ready  corev1.ConditionStatus
 	cut    bool
 	agreed string
-	stored types.UID // of the pod that has the name db-0 now
+	stored metav1.ObjectMeta // of the pod that has the name db-0 now
 	pods   []*corev1.Pod
 	until  map[types.UID]time.Duration
 }
@@ -36,7 +36,7 @@ func newWorld() *world {
 	one := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "db-0", UID: "db-0",
 		OwnerReferences: []metav1.OwnerReference{{Kind: "StatefulSet", Name: "db", Controller: &isTrue}}}}
 	other := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "web", UID: "web"}}
-	return &world{stored: "db-0", begun: time.Now().Add(-time.Hour), ready: corev1.ConditionTrue, pods: []*corev1.Pod{one, other},
+	return &world{stored: one.ObjectMeta, begun: time.Now().Add(-time.Hour), ready: corev1.ConditionTrue, pods: []*corev1.Pod{one, other},
 		until: map[types.UID]time.Duration{}}
 }
 
@@ -84,7 +84,7 @@ func (w *world) fence() *fence.Fence {
 		Pod: func(context.Context, string, string) (*corev1.Pod, error) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: w.stored}}, nil
+			return &corev1.Pod{ObjectMeta: w.stored}, nil
 		},
 		Renew: func(_ context.Context, uid types.UID, until time.Duration) error {
 			w.mu.Lock()
@@ -202,13 +202,15 @@ func TestAnUnfencedPod(t *testing.T) {
 
 // A node that comes back has its pods in mind as they were, and one of them may run elsewhere by now.
 func TestAPodThatWasReplacedDoesNotStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
-		w.stored = "another"
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if until, err := w.fence().Await(ctx, w.pods[0]); err == nil {
-			t.Errorf("it may run until %s", until)
-		}
-	})
+	for _, stored := range []metav1.ObjectMeta{{UID: "another"}, {UID: "db-0", DeletionTimestamp: &metav1.Time{}}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			w.stored = stored
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if until, err := w.fence().Await(ctx, w.pods[0]); err == nil {
+				t.Errorf("%s: it may run until %s", stored.UID, until)
+			}
+		})
+	}
 }

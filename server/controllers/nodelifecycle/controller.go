@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/fence"
@@ -78,7 +79,7 @@ func (l *lifecycle) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	case fence.Lost(node) && fence.Fenced(pod) && node.Annotations[fence.Annotation] != "":
 		l.replace(v, &p, pod, node, now)
 	default:
-		l.evict(v, &p, pod, node, now)
+		l.evict(v, &p, pod, node, time.Time{}, now)
 	}
 	return p
 }
@@ -101,12 +102,13 @@ func markNotReady(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
 	p.UpdateStatus("pods", next)
 }
 
-// evict deletes the pod once it no longer tolerates its node, and asks to be called again then.
-func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, now time.Time) {
+// evict deletes the pod once it no longer tolerates its node, and asks to be called again then. The node's health evicts
+// no pod before patience.
+func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, patience, now time.Time) {
 	if pod.DeletionTimestamp != nil || podutil.Ended(pod) {
 		return
 	}
-	deadline, evicted := l.toleratedUntil(v, pod, node, now)
+	deadline, evicted := l.toleratedUntil(v, pod, node, patience, now)
 	switch {
 	case !evicted:
 	case now.Before(deadline):
@@ -130,16 +132,22 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 			p.Record("nodes", node, corev1.EventTypeWarning, "LossNotConfirmed", "The node's pods of StatefulSets may still run and are not "+
 				"replaced, because too few other nodes answer. If the machine is off, taint it with "+corev1.TaintNodeOutOfService+":NoExecute")
 		}
-		l.evict(v, p, pod, node, now)
+		l.evict(v, p, pod, node, loss.noticed.Add(fence.Term(pod)), now)
 		return
 	}
-	if at := later(loss.confirmed.Add(fence.Dead(pod)), hold); now.Before(at) {
-		p.At(at)
-		return
+	switch dead := later(loss.confirmed.Add(fence.Dead(pod)), hold); {
+	case now.Before(dead):
+		p.At(dead)
+		l.evict(v, p, pod, node, dead, now)
+	case pod.DeletionTimestamp == nil:
+		// The node may return while this is written, and start the pod again. So only a later plan frees the name: it sees
+		// the node still lost after the deletion has begun, and no agent starts a pod that is being deleted.
+		p.Delete("pods", pod)
+		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction",
+			"Deleting pod from node "+node.Name+", which has ended it by itself")
+	case ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0: // otherwise only finalizers hold the pod
+		p.ForceDelete("pods", pod)
 	}
-	p.ForceDelete("pods", pod)
-	p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction",
-		"Deleting pod from node "+node.Name+", which has ended it by itself")
 }
 
 // unfence tells the agent and all later leaders that ending the pod would not help, because nothing could replace it.
@@ -159,7 +167,7 @@ func quick(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
 }
 
 // toleratedUntil returns when the pod must leave its node. It reports false if the pod may stay for ever.
-func (l *lifecycle) toleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, now time.Time) (deadline time.Time, evicted bool) {
+func (l *lifecycle) toleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, patience, now time.Time) (deadline time.Time, evicted bool) {
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
 		outdated := failover.HealthTaint(taint.Key) && ready(node) || taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node)
@@ -168,7 +176,7 @@ func (l *lifecycle) toleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Nod
 		}
 		at, forever := tolerates(pod, taint, l.defaultSeconds, quick(v, pod, node), now)
 		if failover.HealthTaint(taint.Key) {
-			at = later(at, l.outages.holdUntil(v, node, now))
+			at = later(later(at, patience), l.outages.holdUntil(v, node, now))
 		}
 		if !forever && (!evicted || at.Before(deadline)) {
 			deadline, evicted = at, true

@@ -2,6 +2,7 @@ package nodelifecycle_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/fence"
 	"github.com/holt-project/holt/server/admission"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -42,6 +44,12 @@ func tolerating(seconds int64) trait {
 		p.Spec.Tolerations = []corev1.Toleration{{Key: corev1.TaintNodeUnreachable, Operator: corev1.TolerationOpExists,
 			Effect: corev1.TaintEffectNoExecute, TolerationSeconds: &seconds}}
 	}
+}
+
+func withoutGrace(_ *ct.Cluster, p *corev1.Pod) { p.Spec.TerminationGracePeriodSeconds = new(int64(0)) }
+
+func silentWitness(c *ct.Cluster, _ *corev1.Pod) {
+	ct.Edit(c, "n1", func(n *corev1.Node) { n.Annotations[fence.WitnessesAnnotation] = fence.Witnesses{"n2"}.Value(c.Now) })
 }
 
 func admitted(_ *ct.Cluster, p *corev1.Pod) {
@@ -88,12 +96,21 @@ func with(t *testing.T, nodes []string, traits ...trait) *world {
 
 var twoNodes = []string{"n1", "n2"}
 
+// loseNode does to n1 what package nodehealth does to a lost node.
+func (w *world) loseNode() {
+	w.condition("n1", corev1.ConditionUnknown)
+	w.addTaint(corev1.TaintNodeUnreachable)
+}
+
+func (w *world) addTaint(key string) {
+	ct.Edit(w.Cluster, "n1", func(n *corev1.Node) {
+		n.Spec.Taints = append(n.Spec.Taints, corev1.Taint{Key: key, Effect: corev1.TaintEffectNoExecute, TimeAdded: new(metav1.NewTime(w.Now))})
+	})
+}
+
 // fate takes n1 away for ten minutes. It returns after how many seconds the pod was evicted, and whether its name is free.
 func (w *world) fate() (seconds int, replaced bool) {
-	w.condition("n1", corev1.ConditionUnknown)
-	ct.Edit(w.Cluster, "n1", func(n *corev1.Node) {
-		n.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute, TimeAdded: new(metav1.NewTime(w.Now))}}
-	})
+	w.loseNode()
 	for range 600 {
 		if w.settle(); w.there() && !w.evicted() {
 			seconds++
@@ -127,6 +144,7 @@ func TestFailover(t *testing.T) {
 		"of a StatefulSet, tolerating":        {[]trait{stateful, tolerating(60), admitted}, 62, true},
 		"a database":                          {[]trait{stateful, localVolume, admitted}, 300, false},
 		"a database, tolerating":              {[]trait{stateful, localVolume, tolerating(30), admitted}, 30, false},
+		"a database without a grace period":   {[]trait{stateful, localVolume, withoutGrace, admitted}, 300, false},
 		"a user's toleration of 2 s":          {[]trait{of("batch/v1", "Job"), tolerating(2), admitted}, 2, false},
 		"a user's 2 s with a local volume":    {[]trait{replica, localVolume, tolerating(2), admitted}, 2, false},
 		"stored with 2 s, of a Job":           {[]trait{of("batch/v1", "Job"), tolerating(2)}, 300, false},
@@ -189,20 +207,56 @@ func TestAPodIsUnfencedWhenItsOtherNodeLosesTheLabel(t *testing.T) {
 
 // Most nodes are silent, and may be on the other side of a partition.
 func TestALossThatNoWitnessConfirms(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := with(t, twoNodes, stateful, admitted)
-		ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Annotations[fence.WitnessesAnnotation] = fence.Witnesses{"n2"}.Value(w.Now) })
-		if seconds, replaced := w.fate(); replaced || seconds != 300 {
-			t.Errorf("evicted after %d s; taken for dead: %t", seconds, replaced)
-		}
-		reasons := map[string]int32{}
-		for _, e := range ct.List[*corev1.Event](w.Cluster) {
-			reasons[e.Reason] += e.Count
-		}
-		if reasons["LossNotConfirmed"] != 1 {
-			t.Errorf("events: %v", reasons)
-		}
-	})
+	for name, c := range map[string]struct {
+		trait   trait
+		seconds int
+	}{"no grace period": {withoutGrace, 300}, "a short toleration": {tolerating(0), 10}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := with(t, twoNodes, stateful, silentWitness, c.trait, admitted)
+			if seconds, replaced := w.fate(); replaced || seconds != c.seconds {
+				t.Errorf("%s: evicted after %d s; taken for dead: %t", name, seconds, replaced)
+			}
+			reasons := map[string]int32{}
+			for _, e := range ct.List[*corev1.Event](w.Cluster) {
+				reasons[e.Reason] += e.Count
+			}
+			if reasons["LossNotConfirmed"] != 1 {
+				t.Errorf("%s: events: %v", name, reasons)
+			}
+		})
+	}
+}
+
+// The node reports itself while the leader's write is on its way. Its agent may have started the pod again by then.
+func TestANodeThatReturnsAtTheLastMoment(t *testing.T) {
+	w := lose(t, fence.Version)
+	w.Now = w.loop.Next()
+	plan := w.loop.Plan(w.Store.View(), fsm.Key{Resource: "pods", Namespace: "default", Name: "p"}, w.Now)
+	w.condition("n1", corev1.ConditionTrue)
+	if err := errors.Join(w.Writer.Write(t.Context(), "test", plan.Changes)...); err != nil {
+		t.Fatal(err)
+	}
+	if w.settle(); !w.there() || !w.evicted() {
+		t.Error("the pod must be evicted, and stay until its node confirms the end")
+	}
+}
+
+// Package podgc frees the name of an evicted pod on a node that is out of service.
+func TestOutOfServiceEvictsAFencedPodAtOnce(t *testing.T) {
+	w := with(t, twoNodes, stateful, tolerating(3600), admitted)
+	w.loseNode()
+	w.addTaint(corev1.TaintNodeOutOfService)
+	if w.settle(); !w.evicted() {
+		t.Error("the pod waits for its toleration of another taint")
+	}
+}
+
+func TestAFinalizerHoldsAReplacedPodQuietly(t *testing.T) {
+	w := with(t, twoNodes, stateful, admitted, func(_ *ct.Cluster, p *corev1.Pod) { p.Finalizers = []string{"example.com/hold"} })
+	w.fate()
+	if events := ct.List[*corev1.Event](w.Cluster); len(events) != 1 || events[0].Count != 1 {
+		t.Errorf("events: %v", events)
+	}
 }
 
 func TestAgreement(t *testing.T) {

@@ -182,8 +182,7 @@ func TestLostNodeTakesItsPodsOutOfService(t *testing.T) {
 func lose(t *testing.T, fences string) *world {
 	w := with(t, twoNodes, stateful)
 	ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Annotations[fence.Annotation] = fences })
-	w.condition("n1", corev1.ConditionUnknown)
-	w.taint(ptr.To(metav1.NewTime(w.Now)))
+	w.loseNode()
 	w.settle()
 	return w
 }
