@@ -17,18 +17,23 @@ import (
 	rules "github.com/holt-project/holt/internal/fence"
 )
 
+// witnessDelay is how long the only witness takes for its yes.
+const witnessDelay = 3 * time.Second
+
 // world is a node whose pods die when their time is up, in virtual time.
 type world struct {
 	begun time.Time
 	slow  time.Duration // of each answer
 
-	mu     sync.Mutex // guards what follows
-	ready  corev1.ConditionStatus
-	cut    bool
-	agreed string
-	stored metav1.ObjectMeta // of the pod that has the name db-0 now
-	pods   []*corev1.Pod
-	until  map[types.UID]time.Duration
+	mu        sync.Mutex // guards what follows
+	ready     corev1.ConditionStatus
+	cut       bool
+	agreed    string
+	witnesses string            // the Node's annotation
+	writeErr  error             // of every write of the Node
+	stored    metav1.ObjectMeta // of the pod that has the name db-0 now
+	pods      []*corev1.Pod
+	until     map[types.UID]time.Duration
 }
 
 func newWorld() *world {
@@ -78,8 +83,27 @@ func (w *world) fence() *fence.Fence {
 				return nil, errors.New("no server answers")
 			}
 			n := &corev1.Node{}
+			n.Annotations = map[string]string{rules.AgreedAnnotation: w.agreed, rules.WitnessesAnnotation: w.witnesses}
 			n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: w.ready}}
 			return n, nil
+		},
+		UpdateNode: func(_ context.Context, n *corev1.Node) error {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if w.writeErr == nil {
+				w.witnesses = n.Annotations[rules.WitnessesAnnotation]
+			}
+			return w.writeErr
+		},
+		Nodes: func() []*corev1.Node {
+			return []*corev1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "witness", Annotations: map[string]string{rules.Annotation: rules.Version}}}}
+		},
+		Confirm: func(ctx context.Context, _, _ string) bool {
+			select {
+			case <-time.After(witnessDelay):
+			case <-ctx.Done():
+			}
+			return ctx.Err() == nil
 		},
 		Pod: func(context.Context, string, string) (*corev1.Pod, error) {
 			w.mu.Lock()
@@ -213,4 +237,48 @@ func TestAPodThatWasReplacedDoesNotStart(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A leader asks the witnesses that the Node names, and an older leader asks no witness.
+func TestWitnessesCountOnlyIfTheLeaderAsksThem(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*world)
+		counts bool
+	}{
+		"as written":                 {func(*world) {}, true},
+		"removed, and written again": {func(w *world) { w.witnesses = "" }, true},
+		"removed, and writes fail":   {func(w *world) { w.witnesses, w.writeErr = "", errors.New("conflict") }, false},
+		"an older server has joined": {func(w *world) { w.agreed = "" }, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			w.agreed = rules.Version
+			go w.fence().Run(t.Context())
+			time.Sleep(5 * time.Second)
+			w.set(func() { c.change(w) })
+			time.Sleep(10 * time.Second)
+			w.set(func() { w.cut = true })
+			time.Sleep(10 * time.Second)
+			for range 60 {
+				time.Sleep(time.Second / 2)
+				// The permit counts from before the question.
+				if left := w.dies("db-0") - w.now(); (left > 0) != c.counts || left > 10*time.Second-witnessDelay {
+					t.Fatalf("%s: %s are left", name, left)
+				}
+			}
+		})
+	}
+}
+
+func TestARenewalKeepsTheExtensionForARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		f, began := w.fence(), w.now()
+		go f.Run(t.Context())
+		f.Extend(t.Context(), began, time.Minute)
+		time.Sleep(5 * time.Second)
+		if at := w.dies("db-0"); at != began+time.Minute {
+			t.Errorf("it dies %s after the announcement", at-began)
+		}
+	})
 }
