@@ -13,7 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/shim/cgroup"
+	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
 func resources(cpu, memory string) corev1.ResourceList {
@@ -164,5 +166,27 @@ func TestLimitsOfAllPodsTogether(t *testing.T) {
 		if left, ok := n.MemoryAvailable(); !ok || left <= 0 || left >= limit {
 			t.Errorf("%d bytes are available (%t)", left, ok)
 		}
+	}
+}
+
+// A shim of an older release runs in its pod's cgroup.
+func TestTheNextAgentMovesAShimOutOfItsPod(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	pod := newPod("p", container("main", "sleep"))
+	n.api.create(pod)
+	n.waitReady("p")
+	n.stop()
+	shim := n.shim(pod).ShimPID
+	inside, err := cgroup.Open(filepath.Join(oci.Group(n.cfg.CgroupRoot, pod), protocol.HelperGroup))
+	n.must(err)
+	n.must(inside.Add(shim))
+	n.start()
+	n.await("the shim to leave", func() bool {
+		left, err := inside.Processes()
+		return err == nil && len(left) == 0
+	})
+	if got := n.setting("shims/pod"+string(pod.UID), "cpu/cgroup.procs", "cgroup.procs"); got != fmt.Sprint(shim) {
+		t.Errorf("the shim's group has process %s, want %d", got, shim)
 	}
 }
