@@ -117,7 +117,7 @@ func TestAFencedPodIsToldFromADeadShim(t *testing.T) {
 	n.wantCause("crashed", "ShimDied", "ShimDied", "shim has died")
 
 	orderly, _ := start("orderly")
-	n.must(n.Renew(t.Context(), orderly.UID, sinceBoot(3*time.Second)))
+	n.must(n.Renew(t.Context(), orderly.UID, sinceBoot(4*time.Second)))
 	n.wantFenced("orderly")
 	if s := n.waitPod("orderly", "restarted", func(p *corev1.Pod) bool {
 		return p.Status.ContainerStatuses[0].Ready && p.Status.ContainerStatuses[0].RestartCount > 0
@@ -128,7 +128,7 @@ func TestAFencedPodIsToldFromADeadShim(t *testing.T) {
 	away, awayShim := start("away")
 	stopped, stoppedShim := start("stopped")
 	for _, pod := range []*corev1.Pod{away, stopped} {
-		n.must(n.Renew(t.Context(), pod.UID, sinceBoot(3*time.Second)))
+		n.must(n.Renew(t.Context(), pod.UID, sinceBoot(4*time.Second)))
 	}
 	n.must(unix.Kill(stoppedShim, unix.SIGSTOP)) // the kernel's timer kills it
 	n.stop()
@@ -152,7 +152,7 @@ func TestAFenceAddsNoBackOff(t *testing.T) {
 	n.api.create(pod)
 	n.waitReady("p")
 	for fences := range int32(2) {
-		n.must(n.Renew(t.Context(), pod.UID, sinceBoot(2*time.Second)))
+		n.must(n.Renew(t.Context(), pod.UID, sinceBoot(4*time.Second)))
 		n.waitPod("p", "restarted", func(p *corev1.Pod) bool {
 			return p.Status.ContainerStatuses[0].Ready && p.Status.ContainerStatuses[0].RestartCount > fences
 		})
