@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -17,7 +18,7 @@ import (
 	rules "github.com/holt-project/holt/internal/fence"
 )
 
-// witnessDelay is how long the only witness takes for its yes.
+// witnessDelay is how long a witness takes for its yes.
 const witnessDelay = 3 * time.Second
 
 // world is a node whose pods die when their time is up, in virtual time.
@@ -30,6 +31,8 @@ type world struct {
 	cut       bool
 	agreed    string
 	witnesses string            // the Node's annotation
+	others    []string          // the other nodes
+	silent    []string          // of the other nodes
 	writeErr  error             // of every write of the Node
 	stored    metav1.ObjectMeta // of the pod that has the name db-0 now
 	pods      []*corev1.Pod
@@ -42,7 +45,7 @@ func newWorld() *world {
 		OwnerReferences: []metav1.OwnerReference{{Kind: "StatefulSet", Name: "db", Controller: &isTrue}}}}
 	other := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "web", UID: "web"}}
 	return &world{stored: one.ObjectMeta, begun: time.Now().Add(-time.Hour), ready: corev1.ConditionTrue, pods: []*corev1.Pod{one, other},
-		until: map[types.UID]time.Duration{}}
+		others: []string{"a"}, until: map[types.UID]time.Duration{}}
 }
 
 func (w *world) set(change func()) {
@@ -83,7 +86,7 @@ func (w *world) fence() *fence.Fence {
 				return nil, errors.New("no server answers")
 			}
 			n := &corev1.Node{}
-			n.Annotations = map[string]string{rules.AgreedAnnotation: w.agreed, rules.WitnessesAnnotation: w.witnesses}
+			n.Annotations = map[string]string{rules.Annotation: rules.Version, rules.AgreedAnnotation: w.agreed, rules.WitnessesAnnotation: w.witnesses}
 			n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: w.ready}}
 			return n, nil
 		},
@@ -95,15 +98,22 @@ func (w *world) fence() *fence.Fence {
 			}
 			return w.writeErr
 		},
-		Nodes: func() []*corev1.Node {
-			return []*corev1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "witness", Annotations: map[string]string{rules.Annotation: rules.Version}}}}
+		Nodes: func() (nodes []*corev1.Node) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			for _, name := range w.others {
+				nodes = append(nodes, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{rules.Annotation: rules.Version}}})
+			}
+			return nodes
 		},
-		Confirm: func(ctx context.Context, _, _ string) bool {
+		Confirm: func(ctx context.Context, witness, _ string) bool {
 			select {
 			case <-time.After(witnessDelay):
 			case <-ctx.Done():
 			}
-			return ctx.Err() == nil
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return ctx.Err() == nil && !slices.Contains(w.silent, witness)
 		},
 		Pod: func(context.Context, string, string) (*corev1.Pod, error) {
 			w.mu.Lock()
@@ -241,6 +251,12 @@ func TestAPodThatWasReplacedDoesNotStart(t *testing.T) {
 
 // A leader asks the witnesses that the Node names, and an older leader asks no witness.
 func TestWitnessesCountOnlyIfTheLeaderAsksThem(t *testing.T) {
+	// After a write without an answer, the Node may have the old list or the new one.
+	joinUnanswered := func(silent ...string) func(*world) {
+		return func(w *world) {
+			w.others, w.silent, w.writeErr = []string{"a", "b", "c"}, silent, context.DeadlineExceeded
+		}
+	}
 	for name, c := range map[string]struct {
 		change func(*world)
 		counts bool
@@ -248,6 +264,9 @@ func TestWitnessesCountOnlyIfTheLeaderAsksThem(t *testing.T) {
 		"as written":                 {func(*world) {}, true},
 		"removed, and written again": {func(w *world) { w.witnesses = "" }, true},
 		"removed, and writes fail":   {func(w *world) { w.witnesses, w.writeErr = "", errors.New("conflict") }, false},
+		"both lists vouch":           {joinUnanswered("c"), true},
+		"only the old list vouches":  {joinUnanswered("b", "c"), false},
+		"only the new list vouches":  {joinUnanswered("a"), false},
 		"an older server has joined": {func(w *world) { w.agreed = "" }, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -37,10 +38,10 @@ type permit struct {
 
 	mu    sync.Mutex
 	began time.Duration // when the last yes of servers or witnesses was asked for; guarded by mu
-	// witnesses are in the Node, as the annotation's value. This process has written them. The value is empty while
-	// the Node may have other witnesses. Both are guarded by mu.
-	witnesses fence.Witnesses
-	value     string
+	// lists has every list of witnesses that the Node may have: the last one that this process is known to have written, and
+	// those of its later writes without an answer. It is empty if the Node may have any list. Both are guarded by mu.
+	lists []fence.Witnesses
+	value string // of the annotation; empty unless the last write has succeeded
 }
 
 // latest returns when the last yes was asked for. It reports false before the first yes.
@@ -101,45 +102,64 @@ func (p *permit) appoint(ctx context.Context, node *corev1.Node) error {
 	if fence.Agreed(node) && p.synced() {
 		wanted, usable = fence.ChooseWitnesses(p.cfg.Name, p.cfg.Nodes())
 	}
-	have, value := p.appointed()
-	if usable && value != "" && value == node.Annotations[fence.WitnessesAnnotation] && slices.Equal(have, wanted) {
-		return nil
-	}
-	p.setWitnesses(nil, "") // a write that fails may take effect all the same
 	if !usable {
+		p.setLists(nil, "")
 		return nil // an annotation that stays only makes the leader more careful
 	}
+	lists, value := p.appointed()
+	if value != "" && value == node.Annotations[fence.WitnessesAnnotation] && slices.Equal(lists[0], wanted) {
+		return nil
+	}
+	if stored, _ := fence.WitnessesOf(node); node.Annotations[fence.WitnessesAnnotation] == "" || !contains(lists, stored) {
+		lists = nil
+	} else if !contains(lists, wanted) {
+		lists = append(slices.Clip(lists), wanted) // a write that fails may take effect all the same
+	}
+	p.setLists(lists, "")
 	value = wanted.Value(time.Now())
 	metav1.SetMetaDataAnnotation(&node.ObjectMeta, fence.WitnessesAnnotation, value)
 	err := p.cfg.UpdateNode(ctx, node)
 	if err == nil {
-		p.setWitnesses(wanted, value)
+		p.setLists([]fence.Witnesses{wanted}, value)
 	}
 	return err
 }
 
-func (p *permit) appointed() (fence.Witnesses, string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.witnesses, p.value
+func contains(lists []fence.Witnesses, w fence.Witnesses) bool {
+	return slices.ContainsFunc(lists, func(list fence.Witnesses) bool { return slices.Equal(list, w) })
 }
 
-func (p *permit) setWitnesses(w fence.Witnesses, value string) {
+func (p *permit) appointed() ([]fence.Witnesses, string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.witnesses, p.value = w, value
+	return p.lists, p.value
 }
 
-// askWitnesses renews a permit that the servers have not renewed in time, if the witnesses vouch for the node.
+func (p *permit) setLists(lists []fence.Witnesses, value string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lists, p.value = lists, value
+}
+
+// askWitnesses renews a permit that the servers have not renewed in time, if each list of witnesses vouches for the node.
 func (p *permit) askWitnesses(ctx context.Context) {
 	now := p.cfg.Now()
-	witnesses, value := p.appointed()
-	if began, _ := p.latest(); value == "" || now-began < overdue {
+	lists, _ := p.appointed()
+	if began, _ := p.latest(); len(lists) == 0 || now-began < overdue {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if witnesses.Vouch(ctx, p.cfg.Confirm, p.cfg.Name) {
+	var refused atomic.Bool
+	var wg sync.WaitGroup
+	for _, witnesses := range lists {
+		wg.Go(func() {
+			if !witnesses.Vouch(ctx, p.cfg.Confirm, p.cfg.Name) {
+				refused.Store(true)
+			}
+		})
+	}
+	if wg.Wait(); !refused.Load() {
 		p.renew(now)
 	}
 }
