@@ -17,6 +17,7 @@ import (
 
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/netdump"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/upgrade"
 )
@@ -58,7 +59,7 @@ func awaitTentative(matches func(netlink.Addr) bool) {
 }
 
 func machineHas(matches func(netlink.Addr) bool) bool {
-	all, _ := netlink.AddrList(nil, netlink.FAMILY_ALL) // a partial list only delays a move until the next attempt
+	all, _ := netdump.Addresses(netlink.FAMILY_ALL) // a partial list only delays a move until the next attempt
 	return slices.ContainsFunc(all, matches)
 }
 

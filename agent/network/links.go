@@ -15,6 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 const (
@@ -175,7 +177,7 @@ func (l *links) removeAllBut(keep map[string]bool) error {
 
 // list returns the node's ends of all pods' links.
 func (l *links) list() ([]netlink.Link, error) {
-	all, err := settled(l.node.nl.LinkList)
+	all, err := netdump.Complete(l.node.nl.LinkList)
 	if err != nil {
 		return nil, fmt.Errorf("list links: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 // node is the node's network namespace, and the descriptors to change it by.
@@ -95,7 +96,7 @@ func (n *node) families() []int {
 
 // linksWith returns the indexes of the links that have an address.
 func (n *node) linksWith(addr netip.Addr) ([]int, error) {
-	addrs, err := settled(func() ([]netlink.Addr, error) { return n.nl.AddrList(nil, familyOf(addr)) })
+	addrs, err := netdump.Complete(func() ([]netlink.Addr, error) { return n.nl.AddrList(nil, familyOf(addr)) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
@@ -118,17 +119,6 @@ func (n *node) uplink(ip netip.Addr) (netlink.Link, error) {
 		return n.nl.LinkByIndex(indexes[0])
 	}
 	return nil, fmt.Errorf("no link of this machine has the node's address %s: set the node's address to one that it has", ip)
-}
-
-// settled repeats a dump that the kernel says was disturbed by a change; each is complete or an error.
-func settled[T any](dump func() ([]T, error)) ([]T, error) {
-	const tries = 16
-	for i := 1; ; i++ {
-		out, err := dump()
-		if err == nil || i == tries || !errors.Is(err, netlink.ErrDumpInterrupted) {
-			return out, err
-		}
-	}
 }
 
 func ipnet(p netip.Prefix) *net.IPNet {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 const (
@@ -152,7 +154,7 @@ func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {
 			}
 			missing[key(n)] = n
 		}
-		have, err := settled(func() ([]netlink.Neigh, error) { return o.node.nl.NeighList(index, family) })
+		have, err := netdump.Complete(func() ([]netlink.Neigh, error) { return o.node.nl.NeighList(index, family) })
 		errs = append(errs, err)
 		for _, h := range have {
 			if h.State&netlink.NUD_PERMANENT == 0 {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 const (
@@ -51,7 +53,7 @@ func isOurRule(r netlink.Rule) bool {
 }
 
 func listRules(n *node, family int) ([]netlink.Rule, error) {
-	rules, err := settled(func() ([]netlink.Rule, error) { return n.nl.RuleList(family) })
+	rules, err := netdump.Complete(func() ([]netlink.Rule, error) { return n.nl.RuleList(family) })
 	if err != nil {
 		return nil, fmt.Errorf("list policy rules: %w", err)
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 const (
@@ -67,7 +69,7 @@ type routes struct {
 func dumpRoutes(n *node, filter *netlink.Route, fields uint64) ([]netlink.Route, error) {
 	var all []netlink.Route
 	for _, family := range n.families() {
-		list, err := settled(func() ([]netlink.Route, error) { return n.nl.RouteListFiltered(family, filter, fields) })
+		list, err := netdump.Complete(func() ([]netlink.Route, error) { return n.nl.RouteListFiltered(family, filter, fields) })
 		if err != nil {
 			return nil, fmt.Errorf("list routes: %w", err)
 		}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 // Addresses returns the node's address in each family of the cluster's ranges. If a dual-stack cluster gets no secondary
@@ -45,8 +45,8 @@ func StableAddress(a netip.Addr) netip.Addr {
 
 // stableBeside returns the lasting, routable addresses of the link that has a.
 func stableBeside(a netip.Addr) (dualstack.Addrs, error) {
-	all, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+	all, err := netdump.Addresses(netlink.FAMILY_ALL)
+	if err != nil {
 		return nil, fmt.Errorf("list the machine's addresses: %w", err)
 	}
 	own := slices.IndexFunc(all, func(have netlink.Addr) bool { return have.IP.Equal(a.AsSlice()) })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/network/wireguard"
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 // What marks the agent's routes, rules and links. See agent/network.
@@ -29,25 +30,21 @@ type Network struct {
 
 // ReadNetwork reads both IP families. The result is valid beside an error.
 func ReadNetwork() (Network, error) {
-	for attempt := 0; ; attempt++ {
-		links, linkErr := netlink.LinkList()
-		addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-		n, err := Network{Links: links, Addresses: addresses}, errors.Join(linkErr, err)
-		for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-			rules, ruleErr := netlink.RuleList(family)
-			if errors.Is(ruleErr, unix.EAFNOSUPPORT) {
-				continue
-			}
-			routes, routeErr := netlink.RouteListFiltered(family, &netlink.Route{}, netlink.RT_FILTER_TABLE)
-			n.Routes, n.Rules, err = append(n.Routes, routes...), append(n.Rules, rules...), errors.Join(err, routeErr, ruleErr)
+	links, linkErr := netdump.Links()
+	addresses, err := netdump.Addresses(netlink.FAMILY_ALL)
+	n, err := Network{Links: links, Addresses: addresses}, errors.Join(linkErr, err)
+	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+		rules, ruleErr := netdump.Rules(family)
+		if errors.Is(ruleErr, unix.EAFNOSUPPORT) {
+			continue
 		}
-		if err == nil {
-			return n, nil
-		}
-		if !errors.Is(err, netlink.ErrDumpInterrupted) || attempt == 10 {
-			return n, fmt.Errorf("read links, routes and rules: %w", err)
-		}
+		routes, routeErr := netdump.Routes(family)
+		n.Routes, n.Rules, err = append(n.Routes, routes...), append(n.Rules, rules...), errors.Join(err, routeErr, ruleErr)
 	}
+	if err != nil {
+		return n, fmt.Errorf("read links, routes and rules: %w", err)
+	}
+	return n, nil
 }
 
 // IsAgentLink reports whether an agent made the link. The links of local clusters have shorter names.

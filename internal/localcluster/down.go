@@ -9,9 +9,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 // downTimeout bounds a removal; it takes a second, unless a process cannot be killed.
@@ -77,7 +78,7 @@ func down(ctx context.Context, dir string) (found bool, err error) {
 // recoverRecord finds in the kernel what is left of a cluster whose folder somebody removed: as much of its record as
 // it takes to remove that too. It returns nil if no bridge claims the folder.
 func recoverRecord(dir string) (*record, error) {
-	links, err := netlink.LinkList()
+	links, err := netdump.Links()
 	if err != nil {
 		return nil, fmt.Errorf("listing links: %w", err)
 	}

@@ -11,8 +11,9 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/moby/sys/mountinfo"
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 // Inventory is what exists on the machine of all kinds of things that clusters make. It holds only what stays
@@ -111,28 +112,28 @@ func (inv *Inventory) addNetwork() error {
 	for _, n := range names {
 		inv.Namespaces = append(inv.Namespaces, n.Name())
 	}
-	links, err := netlink.LinkList()
+	links, err := netdump.Links()
 	if err != nil {
 		return fmt.Errorf("listing links: %w", err)
 	}
 	for _, l := range links {
 		inv.Links = append(inv.Links, l.Attrs().Name+" "+l.Type())
 	}
-	addrs, err := netlink.AddrList(nil, unix.AF_UNSPEC)
+	addrs, err := netdump.Addresses(unix.AF_UNSPEC)
 	if err != nil {
 		return fmt.Errorf("listing addresses: %w", err)
 	}
 	for _, a := range addrs {
 		inv.Addresses = append(inv.Addresses, a.IPNet.String())
 	}
-	rules, err := netlink.RuleList(unix.AF_UNSPEC)
+	rules, err := netdump.Rules(unix.AF_UNSPEC)
 	if err != nil {
 		return fmt.Errorf("listing rules: %w", err)
 	}
 	for _, r := range rules {
 		inv.Rules = append(inv.Rules, r.String())
 	}
-	routes, err := netlink.RouteListFiltered(unix.AF_UNSPEC, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
+	routes, err := netdump.Routes(unix.AF_UNSPEC)
 	if err != nil {
 		return fmt.Errorf("listing routes: %w", err)
 	}

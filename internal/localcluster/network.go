@@ -14,6 +14,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 const (
@@ -48,7 +50,7 @@ type lan struct {
 
 // claimedElsewhere returns the folder of another cluster of this name whose bridge is there, or "".
 func claimedElsewhere(dir string) (string, error) {
-	links, err := netlink.LinkList()
+	links, err := netdump.Links()
 	if err != nil {
 		return "", fmt.Errorf("listing links: %w", err)
 	}

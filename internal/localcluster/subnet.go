@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 // pickSubnet returns the first /24 of the pool that overlaps no address and no route of the machine and no
@@ -17,7 +18,7 @@ func pickSubnet(root string, pool netip.Prefix) (index int, subnet netip.Prefix,
 	if err != nil {
 		return 0, subnet, err
 	}
-	links, err := netlink.LinkList()
+	links, err := netdump.Links()
 	if err != nil {
 		return 0, subnet, fmt.Errorf("listing links: %w", err)
 	}
@@ -49,7 +50,7 @@ func overlapsAny(p netip.Prefix, taken []netip.Prefix) bool {
 
 func takenPrefixes(root string) ([]netip.Prefix, error) {
 	var taken []netip.Prefix
-	addrs, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	addrs, err := netdump.Addresses(netlink.FAMILY_V4)
 	if err != nil {
 		return nil, fmt.Errorf("listing addresses: %w", err)
 	}
@@ -60,7 +61,7 @@ func takenPrefixes(root string) ([]netip.Prefix, error) {
 		}
 	}
 	// All tables, not only main: policy routes and VPNs use their own.
-	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_UNSPEC}, netlink.RT_FILTER_TABLE)
+	routes, err := netdump.Routes(netlink.FAMILY_V4)
 	if err != nil {
 		return nil, fmt.Errorf("listing routes: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -190,11 +191,9 @@ func TestSandboxesRunSideBySide(t *testing.T) {
 	if err := group.Wait(); err != nil {
 		t.Error(err)
 	}
+	sandboxes = slices.DeleteFunc(sandboxes, func(s *localcluster.Cluster) bool { return s == nil })
 	subnets := map[string]bool{}
 	for _, s := range sandboxes {
-		if s == nil {
-			continue
-		}
 		addr := netip.MustParseAddr(host(t, s, "server-1").Address)
 		subnets[netip.PrefixFrom(addr, 24).Masked().String()] = true
 	}
@@ -202,9 +201,6 @@ func TestSandboxesRunSideBySide(t *testing.T) {
 		t.Errorf("%d sandboxes have the subnets %v", n, subnets)
 	}
 	for i, s := range sandboxes {
-		if s == nil {
-			continue
-		}
 		must(t, s.Down(t.Context()))
 		for _, other := range sandboxes[i+1:] {
 			if got := host(t, other, "server-1"); got.State != localcluster.StateRunning || !got.Leader {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/netdump"
 )
 
 // lifetime is the number of seconds after which the kernel removes an address that is not renewed.
@@ -24,8 +25,8 @@ type link struct {
 }
 
 func openLink(ip, own netip.Addr) (*link, error) {
-	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // pods' links come and go meanwhile
+	addresses, err := netdump.Addresses(netlink.FAMILY_ALL)
+	if err != nil {
 		return nil, err
 	}
 	var home *netlink.Addr
