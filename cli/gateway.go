@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/server/gatewayapi"
+	"github.com/holt-project/holt/server/sites/gatewayapi"
 )
 
 func newGateway() *cobra.Command {

@@ -23,7 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 )
 
 // TestSite types the commands of docs/ingress.md, and then changes the site under load.

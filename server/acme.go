@@ -8,11 +8,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/routing/feed"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/server/controllers/acme"
 	"github.com/holt-project/holt/server/controllers/writer"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // certificateSources list the certificates that sites want.

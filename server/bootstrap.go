@@ -24,10 +24,10 @@ import (
 	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/controllers/servicecidr"
-	"github.com/holt-project/holt/server/gatewayapi"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/sites/gatewayapi"
 	"github.com/holt-project/holt/server/writepath"
 )
 

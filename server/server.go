@@ -24,7 +24,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/memory"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/api"
@@ -46,7 +46,7 @@ import (
 	"github.com/holt-project/holt/server/overview"
 	"github.com/holt-project/holt/server/plan"
 	"github.com/holt-project/holt/server/serviceclient"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 	"github.com/holt-project/holt/server/storage"
 	"github.com/holt-project/holt/server/usage"
 )

@@ -19,8 +19,8 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/internal/routing/feed"
-	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/controllers/ingress"
 )

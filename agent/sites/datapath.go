@@ -7,9 +7,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/agent/httpproxy"
-	"github.com/holt-project/holt/internal/routing"
-	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 func proxyConfig(s *Sites) httpproxy.Config {

@@ -11,9 +11,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/routing"
-	"github.com/holt-project/holt/internal/routing/ingress"
 	"github.com/holt-project/holt/internal/servicefeed"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 // endpoints keeps the addresses of the table's backends current. A change of a Service costs only that Service's work.

@@ -11,7 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/sites/feed"
 )
 
 // The pause before the feed is requested again grows from the first to the second.

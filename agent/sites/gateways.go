@@ -6,10 +6,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/holt-project/holt/internal/routing"
-	"github.com/holt-project/holt/internal/routing/feed"
-	"github.com/holt-project/holt/internal/routing/gateway"
-	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/gateway"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 // withGateways gives the Gateways' claims to the source of Ingresses, and merges the listeners of both.

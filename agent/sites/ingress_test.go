@@ -10,7 +10,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 )
 
 // ingressCase has Ingresses as "NAME; LINE; LINE & NAME; LINE", followed by checks.

@@ -1,6 +1,6 @@
 package sites
 
-import "github.com/holt-project/holt/internal/routing"
+import "github.com/holt-project/holt/internal/sites/routing"
 
 // references are the keys in a table.
 type references struct {

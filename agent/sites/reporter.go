@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/sites/feed"
 )
 
 const (

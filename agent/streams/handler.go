@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/agent/shim/client"
-	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/sites/feed"
 )
 
 // nodePath stands for what errors are about.

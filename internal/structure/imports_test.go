@@ -22,7 +22,6 @@ var agentSiblings = map[string][]string{
 	"agent/eviction": {"agent/pods"},                                // what pods request, and how it is told why one ends
 	"agent/pods":     {"agent/shim", "agent/image", "agent/volume"}, // what to run, what is in the image, where it is mounted
 	"agent/shutdown": {"agent/pods"},                                // as eviction
-	"agent/sites":    {"agent/httpproxy"},                           // it makes the data path once a site wants it
 	"agent/stats":    {"agent/shim"},                                // its package cgroup reads what groups take
 	"agent/streams":  {"agent/shim"},                                // exec and attach end at the shim
 }

@@ -5,8 +5,8 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/holt-project/holt/internal/routing/ingress"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/routing/feed"
-	"github.com/holt-project/holt/internal/routing/ingress"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // Sites returns the step that checks the cluster's settings for sites, and Holt's own Ingresses.

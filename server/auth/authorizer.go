@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/feed"
+	"github.com/holt-project/holt/internal/sites/feed"
 )
 
 // Rules decide about everything that the Authorizer has no opinion of its own about.

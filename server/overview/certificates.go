@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/ingress"
-	"github.com/holt-project/holt/server/acmestate"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // A certificate ends soon in its last three weeks. A short-lived certificate does in its last quarter.

@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // Path is the route of the report.

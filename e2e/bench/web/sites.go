@@ -18,9 +18,9 @@ import (
 	"runtime/pprof"
 	"time"
 
-	"github.com/holt-project/holt/agent/httpproxy"
+	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/memory"
-	"github.com/holt-project/holt/internal/routing"
+	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 // hostName names a site. The first site gets the load.

@@ -13,7 +13,7 @@ import (
 
 	acmez "github.com/mholt/acmez/v3/acme"
 
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 const (

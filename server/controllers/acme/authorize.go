@@ -7,8 +7,8 @@ import (
 
 	acmez "github.com/mholt/acmez/v3/acme"
 
-	"github.com/holt-project/holt/internal/acmechallenge"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/internal/sites/acmechallenge"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 // answerChallenges gives the order's challenges to all serving nodes, and then asks the CA to validate them.

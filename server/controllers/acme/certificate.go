@@ -15,7 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 // The annotations of a TLS Secret that this package wrote.

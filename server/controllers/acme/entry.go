@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/acmestate"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 // entry caches the decision for one Secret, with the objects that it was made from.

@@ -24,12 +24,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/acmechallenge"
 	"github.com/holt-project/holt/internal/acmetest"
-	"github.com/holt-project/holt/internal/routing/ingress"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/internal/sites/acmechallenge"
+	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 // fixture is a leader, a CA, and a node that learns challenges only when the leader asks for its confirmation.

@@ -9,10 +9,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/ingress"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 const ingresses = ingress.Resource

@@ -12,7 +12,7 @@ import (
 
 	acmez "github.com/mholt/acmez/v3/acme"
 
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 const maxPollInterval = 8 * time.Second

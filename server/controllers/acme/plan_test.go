@@ -14,9 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/acmestate"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 const day = 24 * time.Hour

@@ -13,9 +13,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/acmechallenge"
-	"github.com/holt-project/holt/server/acmestate"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/internal/sites/acmechallenge"
+	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 const (

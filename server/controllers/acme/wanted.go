@@ -10,9 +10,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/acmechallenge"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 const (

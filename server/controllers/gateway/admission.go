@@ -10,10 +10,10 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/gateway"
-	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/internal/sites/gateway"
+	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // Admission returns the step that refuses an update that would take a host on the nodes' addresses from another

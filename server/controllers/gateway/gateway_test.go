@@ -14,15 +14,15 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/feed"
-	"github.com/holt-project/holt/internal/routing/gateway"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/loadbalancer"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 	"github.com/holt-project/holt/server/customresources"
-	"github.com/holt-project/holt/server/gatewayapi"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/sites/gatewayapi"
 )
 
 const web = "spec: {gatewayClassName: holt, listeners: [{name: l, port: 80, protocol: HTTP}]"

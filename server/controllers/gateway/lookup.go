@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing"
+	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 )
 

@@ -12,10 +12,10 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/routing/feed"
-	"github.com/holt-project/holt/internal/routing/gateway"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/server/controllers/portclaim"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // placer decides during one plan where the Gateways listen.

@@ -8,7 +8,7 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/gateway"
+	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/server/kinds"
 )
 

@@ -14,9 +14,9 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/routing/gateway"
+	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // These annotations of a Service list the keys that come from its Gateway. Other keys are left alone.

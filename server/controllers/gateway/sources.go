@@ -8,12 +8,12 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing"
-	"github.com/holt-project/holt/internal/routing/gateway"
-	"github.com/holt-project/holt/internal/routing/ingress"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/internal/sites/gateway"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/controllers/portclaim"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // follow translates as an agent does. It decodes no route unless a Gateway is Holt's.

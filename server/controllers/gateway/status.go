@@ -12,10 +12,10 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/gateway"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 // The schemas' limits. A controller's writes are not validated, and an invalid status would block other controllers.

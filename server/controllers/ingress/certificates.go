@@ -10,9 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing"
-	"github.com/holt-project/holt/server/acmestate"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // checkCertificates finds the reasons for which a CA or a client refuses.

@@ -14,11 +14,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing"
-	"github.com/holt-project/holt/internal/routing/feed"
-	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // maxNodeFindings bounds the findings about single nodes.

@@ -13,11 +13,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/feed"
-	"github.com/holt-project/holt/internal/routing/ingress"
-	"github.com/holt-project/holt/internal/routing/ingress/ingresstest"
-	"github.com/holt-project/holt/server/acmestate"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
 const listening = `{"ports":[80,443]}`

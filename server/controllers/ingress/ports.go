@@ -2,9 +2,9 @@ package ingress
 
 import (
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/routing/ingress"
+	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers/portclaim"
-	"github.com/holt-project/holt/server/sitefeed"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 // Claims tells load balancers since when Ingresses want their two ports.

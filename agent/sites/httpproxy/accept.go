@@ -1,0 +1,195 @@
+package httpproxy
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+const acmeProtocol = "acme-tls/1"
+
+// acceptPause follows a failed accept, as when no file descriptor is left.
+const acceptPause = 50 * time.Millisecond
+
+// Accept passes the connections of l to serve, which must return at once. It returns when l is closed.
+func Accept(l net.Listener, serve func(net.Conn), log *slog.Logger) {
+	for failing := false; ; {
+		conn, err := l.Accept()
+		switch {
+		case err == nil:
+			serve(conn)
+		case errors.Is(err, net.ErrClosed):
+			return
+		case !failing:
+			log.Warn("a site's connection cannot be accepted; it is tried again", "error", err)
+		default:
+			time.Sleep(acceptPause)
+		}
+		failing = err != nil
+	}
+}
+
+// ServeConn takes a connection over and returns at once. local selects the table's listeners.
+func (p *Proxy) ServeConn(conn net.Conn, local netip.AddrPort) {
+	c := &clientConn{
+		Conn: conn, clients: p.clients,
+		local: netip.AddrPortFrom(plainAddr(local.Addr()), local.Port()), peer: plainAddr(addrPort(conn.RemoteAddr()).Addr()),
+	}
+	if !p.clients.add(c) {
+		conn.Close()
+		return
+	}
+	go func() {
+		if err := p.dispatch(c); err != nil {
+			p.config.Log.Debug("a site's connection is refused", "client", c.peer, "error", err)
+			c.Close()
+		}
+	}()
+}
+
+func addrPort(addr net.Addr) netip.AddrPort {
+	tcp, _ := addr.(*net.TCPAddr)
+	return tcp.AddrPort()
+}
+
+// plainAddr returns the form of an address that prefixes can contain.
+func plainAddr(addr netip.Addr) netip.Addr { return addr.Unmap().WithZone("") }
+
+func inRanges(ranges []netip.Prefix, addr netip.Addr) bool {
+	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(addr) })
+}
+
+var errNoListener = errors.New("no listener serves this port and name")
+
+// dispatch reads the PROXY header and the TLS handshake, and passes the connection to the code for its protocol.
+func (p *Proxy) dispatch(c *clientConn) (err error) {
+	c.SetDeadline(time.Now().Add(httpserver.HeaderTimeout))
+	settings := p.settings.Load()
+	if inRanges(settings.ProxyProtocolFrom, c.peer) {
+		if c.peer, c.unread, err = readProxyHeader(c.Conn, c.peer); err != nil {
+			return err
+		}
+	}
+	if !inRanges(settings.TrustedProxies, c.peer) && !p.clients.assign(c) {
+		return errors.New("the client has too many connections")
+	}
+	c.peerText = c.peer.String()
+	port := p.table.Load().port(c.local)
+	if port == nil {
+		return errNoListener
+	}
+	if !port.tls {
+		c.protocol = routing.HTTP
+		p.serveRequests(c, c)
+		return nil
+	}
+	c.secure = true
+	if port.passthrough {
+		if hello := peekHello(c); hello != nil && p.challengeCertificate(hello) == nil {
+			c.serverName = strings.ToLower(hello.ServerName)
+			switch l := port.listener(c.serverName); {
+			case l == nil: // the Gateway API wants a closed connection, not an alert
+				return errNoListener
+			case l.protocol == routing.TLSPassthrough:
+				c.protocol = l.protocol
+				return p.serveStream(c, c)
+			}
+		}
+	}
+	secure := tls.Server(c, p.tlsConfig)
+	if err := secure.Handshake(); err != nil {
+		if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
+			io.WriteString(c, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain\r\n\r\nThis port speaks TLS. Use https://.\n")
+		}
+		return err
+	}
+	switch c.protocol {
+	case routing.HTTPS:
+		p.serveRequests(c, secure)
+		return nil
+	case routing.TLSTerminate:
+		return p.serveStream(c, secure)
+	}
+	return secure.Close() // the handshake was the answer to a challenge
+}
+
+func (p *Proxy) serveRequests(c *clientConn, stream net.Conn) {
+	p.clients.server.Serve(stream, func(ctx context.Context, w httpserver.Writer, in *http.Request) { p.serveHTTP(ctx, c, w, in) })
+}
+
+func (p *Proxy) challengeCertificate(hello *tls.ClientHelloInfo) *tls.Certificate {
+	if find := p.config.ALPNChallenge; find != nil && slices.Equal(hello.SupportedProtos, []string{acmeProtocol}) {
+		return find(strings.ToLower(hello.ServerName))
+	}
+	return nil
+}
+
+// cipherSuites are those of TLS 1.2 with forward secrecy and authenticated encryption.
+var cipherSuites = []uint16{
+	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+	tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+}
+
+// configForClient selects the listener, and notes its settings in the connection.
+func (p *Proxy) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if cert := p.challengeCertificate(hello); cert != nil {
+		return &tls.Config{Certificates: []tls.Certificate{*cert}, NextProtos: []string{acmeProtocol}, SessionTicketsDisabled: true}, nil
+	}
+	c := hello.Conn.(*clientConn)
+	c.serverName = strings.ToLower(hello.ServerName)
+	l := p.table.Load().port(c.local).listener(c.serverName)
+	if l == nil || l.protocol != routing.HTTPS && l.protocol != routing.TLSTerminate {
+		return &tls.Config{SessionTicketsDisabled: true}, nil // without certificates the alert is "unrecognized name"
+	}
+	cert, err := p.certificates.choose(hello, l, c.serverName)
+	if err != nil {
+		return nil, err
+	}
+	c.protocol, c.clientAuth = l.protocol, l.clientAuth
+	config := &tls.Config{Certificates: []tls.Certificate{*cert}, CipherSuites: cipherSuites}
+	if l.protocol == routing.HTTPS {
+		config.NextProtos = []string{"h2", "http/1.1", "http/1.0"}
+	}
+	if l.clientAuth != nil {
+		// A ticket of another listener must not replace the check.
+		config.ClientAuth, config.ClientCAs, config.SessionTicketsDisabled = tls.RequireAndVerifyClientCert, l.clientCAs, true
+		if l.clientAuth.Optional {
+			config.ClientAuth = tls.RequestClientCert
+		}
+	}
+	return config, nil
+}
+
+// peekHello returns the ClientHello, or nil, and leaves its bytes to be read again.
+func peekHello(c *clientConn) (hello *tls.ClientHelloInfo) {
+	var seen bytes.Buffer
+	tls.Server(readOnlyConn{c, io.TeeReader(io.LimitReader(c, httpserver.MaxHeaderBytes), &seen)}, &tls.Config{
+		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			hello = h
+			return nil, io.EOF
+		},
+	}).Handshake()
+	c.unread = append(seen.Bytes(), c.unread...)
+	return hello
+}
+
+type readOnlyConn struct {
+	net.Conn
+	reader io.Reader
+}
+
+func (c readOnlyConn) Read(p []byte) (int, error) { return c.reader.Read(p) }
+func (c readOnlyConn) Write([]byte) (int, error)  { return 0, io.ErrClosedPipe }

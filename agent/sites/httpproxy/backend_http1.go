@@ -1,0 +1,299 @@
+package httpproxy
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+)
+
+const (
+	// watchAfter is how long a request waits before it watches its context. Most answers come sooner and save that cost.
+	// It also keeps a client that resets its streams from closing backend connections at its own speed.
+	watchAfter = 250 * time.Millisecond
+	// probeAfter is the idle time after which a connection is checked even for an idempotent request.
+	probeAfter       = 20 * time.Millisecond
+	maxInformational = 8 // answers of 1xx before the final answer
+)
+
+var errHeadTooLarge = errors.New("the backend's headers are too large")
+
+// backendConn is a connection of HTTP/1.1. The request's goroutine writes and reads it; only a streamed body needs another.
+type backendConn struct {
+	conn       net.Conn
+	reader     *bufio.Reader
+	endpoint   *endpoint
+	tlsID      string
+	idleSince  time.Time
+	ackTimeout time.Duration // as it is set in the socket
+
+	// These fields belong to the current request.
+	ctx         context.Context
+	unwatch     func() bool // set while the end of ctx closes the connection
+	readTimeout time.Duration
+	received    int64
+	readLimit   int64
+	readErr     error                     // the first one; after a reset, further reads would report a plain end
+	written     int                       // by the request's first write
+	uploadEnd   atomic.Pointer[uploadEnd] // nil while the body is streamed
+}
+
+type uploadEnd struct {
+	at  time.Time
+	err error
+}
+
+var noUpload uploadEnd
+
+// roundTripHTTP1 sends a request, and replaces a pooled connection that the backend has closed.
+func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) (*http.Response, error) {
+	for c := e.pool.take(b.tlsID); c != nil; c = e.pool.take(b.tlsID) {
+		if (o.body != nil || !o.idempotent() || time.Since(c.idleSince) > probeAfter) && !c.quiet() {
+			c.close()
+			continue
+		}
+		answer, err := c.roundTrip(ctx, o)
+		if err == nil {
+			return answer, nil
+		}
+		stale := c.received == 0 && !isTimeout(err) && !isDeadHost(err) && (o.idempotent() || c.undelivered())
+		c.release(false)
+		if !stale || ctx.Err() != nil || o.body.broken() || !o.body.replayable() {
+			return nil, err
+		}
+		break
+	}
+	conn, err := e.connect(ctx, o.timeouts.Connect, b.tls, "http/1.1")
+	if err != nil {
+		return nil, err
+	}
+	c := &backendConn{conn: conn, endpoint: e, tlsID: b.tlsID}
+	c.reader = bufio.NewReader(c)
+	answer, err := c.roundTrip(ctx, o)
+	if err != nil {
+		c.release(false)
+	}
+	return answer, err
+}
+
+func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.Response, err error) {
+	c.ctx, c.readTimeout, c.received, c.readLimit = ctx, o.timeouts.Read, 0, httpserver.MaxHeaderBytes
+	streamed := o.body != nil && (o.body.length < 0 || !o.body.inMemory())
+	if _, limited := ctx.Deadline(); limited || streamed || c.readTimeout > 0 && c.readTimeout < watchAfter {
+		c.watch()
+	}
+	buffer := buffers.Get().(*[bufferSize]byte)
+	message := o.appendHead(buffer[:0])
+	if o.body != nil && !streamed {
+		message = append(message, o.body.kept...)
+	}
+	c.expectAcks(!streamed && len(message) <= smallMessage)
+	sendTimeout := cmp.Or(o.timeouts.Send, httpserver.StallTimeout)
+	c.uploadEnd.Store(&noUpload)
+	c.written, err = c.write(message, sendTimeout)
+	buffers.Put(buffer)
+	if err != nil {
+		return nil, err
+	}
+	if streamed {
+		c.uploadEnd.Store(nil)
+		go c.upload(o.body, sendTimeout)
+	}
+	if answer, err = c.readHead(o); err != nil {
+		if end := c.uploadEnd.Load(); end != nil && end.err != nil {
+			err = end.err
+		}
+		return nil, err
+	}
+	c.readLimit = math.MaxInt64
+	// After a refused upgrade the backend may be in any state.
+	answer.Body = &http1Body{conn: c, body: answer.Body, keep: !answer.Close && o.upgrade == "", ended: answer.Body == http.NoBody}
+	return answer, nil
+}
+
+func (c *backendConn) expectAcks(expected bool) {
+	var timeout time.Duration
+	if expected {
+		timeout = c.endpoint.config.ackTimeout
+	}
+	if timeout != c.ackTimeout {
+		c.ackTimeout = timeout
+		setAckTimeout(c.conn, timeout)
+	}
+}
+
+func (c *backendConn) readHead(o *outbound) (*http.Response, error) {
+	var asked *http.Request
+	if o.method == http.MethodHead {
+		asked = &http.Request{Method: http.MethodHead}
+	}
+	for range maxInformational {
+		answer, err := http.ReadResponse(c.reader, asked)
+		if err != nil {
+			return nil, err
+		}
+		switch status := answer.StatusCode; {
+		case status >= 200 || status == http.StatusSwitchingProtocols && o.upgrade != "":
+			return answer, nil
+		case status < 100 || status == http.StatusSwitchingProtocols:
+			return nil, fmt.Errorf("the backend answered with the unexpected status %d", status)
+		}
+	}
+	return nil, errHeadTooLarge
+}
+
+func (c *backendConn) write(p []byte, timeout time.Duration) (int, error) {
+	c.conn.SetWriteDeadline(time.Now().Add(timeout))
+	return c.conn.Write(p)
+}
+
+// upload streams a body while the request's goroutine waits for the answer, which may come early.
+func (c *backendConn) upload(body *requestBody, timeout time.Duration) {
+	const margin = 8 // for a chunk's size before the data, and for the last chunk after it
+	buffer := buffers.Get().(*[bufferSize]byte)
+	defer buffers.Put(buffer)
+	reader := bodyReader{body: body}
+	var readErr, writeErr error
+	for readErr == nil && writeErr == nil {
+		var n int
+		n, readErr = reader.Read(buffer[margin : bufferSize-margin])
+		data := buffer[margin : margin+n]
+		if body.length < 0 && n > 0 {
+			size := strconv.FormatInt(int64(n), 16) + "\r\n"
+			data = append(buffer[margin-len(size):margin+n], "\r\n"...)
+			copy(data, size)
+		}
+		if body.length < 0 && readErr == io.EOF {
+			data = append(data, "0\r\n\r\n"...)
+		}
+		if len(data) > 0 {
+			_, writeErr = c.write(data, timeout)
+		}
+	}
+	if readErr == io.EOF {
+		readErr = nil
+	}
+	c.uploadEnd.Store(&uploadEnd{time.Now(), cmp.Or(readErr, writeErr)})
+	if readErr != nil || isTimeout(writeErr) { // after other errors an early answer may wait to be read
+		c.close()
+	}
+}
+
+func (c *backendConn) watch() { c.unwatch = context.AfterFunc(c.ctx, c.close) }
+
+// Read reads the answer within the read timeout, which does not run during an upload.
+func (c *backendConn) Read(p []byte) (int, error) {
+	if c.readErr != nil {
+		return 0, c.readErr
+	}
+	if c.received >= c.readLimit {
+		return 0, errHeadTooLarge
+	}
+	for since := time.Now(); ; {
+		var deadline time.Time
+		if c.unwatch == nil {
+			deadline = since.Add(watchAfter)
+		} else if c.readTimeout > 0 {
+			deadline = since.Add(c.readTimeout)
+		}
+		c.conn.SetReadDeadline(deadline)
+		n, err := c.conn.Read(p)
+		if c.received += int64(n); n > 0 {
+			return n, nil
+		}
+		switch end := c.uploadEnd.Load(); {
+		case !errors.Is(err, os.ErrDeadlineExceeded):
+			c.readErr = err
+			return 0, err
+		case c.unwatch == nil:
+			c.watch()
+		case end == nil:
+			since = time.Now()
+		case end.at.After(since):
+			since = end.at
+		default:
+			c.readErr = err
+			return 0, err
+		}
+	}
+}
+
+// quiet reports whether the backend has neither closed an idle connection nor written to it.
+func (c *backendConn) quiet() bool {
+	quiet := true
+	control(c.conn, func(fd int) {
+		_, _, err := unix.Recvfrom(fd, make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
+		quiet = err == unix.EAGAIN
+	})
+	return quiet
+}
+
+// undelivered reports whether the backend closed the connection before the request arrived: its FIN acknowledged no
+// byte of the request. A reset proves nothing, because the kernel ignores a reset's acknowledgement.
+func (c *backendConn) undelivered() bool {
+	undelivered := c.written == 0
+	if c.readErr == io.EOF && c.uploadEnd.Load() == &noUpload {
+		control(c.conn, func(fd int) {
+			unacknowledged, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ)
+			undelivered = err == nil && unacknowledged >= c.written
+		})
+	}
+	return undelivered
+}
+
+// release ends a request. It pools the connection only if both directions are exactly at the end of a message.
+func (c *backendConn) release(reusable bool) {
+	if c.unwatch != nil && !c.unwatch() {
+		reusable = false
+	}
+	c.ctx, c.unwatch = nil, nil
+	if end := c.uploadEnd.Load(); reusable && end != nil && end.err == nil && c.reader.Buffered() == 0 {
+		c.endpoint.pool.put(c)
+	} else {
+		c.close()
+	}
+}
+
+func (c *backendConn) close() { withoutTLS(c.conn).Close() }
+
+// http1Body is the body of an answer. Its end releases the connection, so the next request finds it in the pool.
+type http1Body struct {
+	conn        *backendConn
+	body        io.Reader
+	keep, ended bool
+}
+
+func (b *http1Body) Read(p []byte) (int, error) {
+	if b.conn == nil {
+		return 0, io.EOF
+	}
+	n, err := b.body.Read(p)
+	if err == io.EOF {
+		b.ended = true
+		b.Close()
+	} else if err != nil {
+		b.keep = false
+	}
+	return n, err
+}
+
+func (b *http1Body) Close() error {
+	if b.conn != nil {
+		b.conn.release(b.keep && b.ended)
+		b.conn = nil
+	}
+	return nil
+}

@@ -1,0 +1,161 @@
+package httpproxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/md5"
+	"crypto/sha1"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/bcrypt"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+const (
+	maxBcryptCost = 14 // about a second
+	maxPassword   = 256
+	hashingWait   = 10 * time.Second
+)
+
+// users is an htpasswd file.
+type users struct {
+	byName map[string]*user
+	decoy  *user // is checked for unknown names, so that the time does not reveal which names exist
+}
+
+type user struct {
+	hash     string
+	accepted atomic.Pointer[[sha256.Size]byte] // of the last correct password, which needs no slow hash again
+}
+
+func parseUsers(htpasswd []byte) (*users, error) {
+	u := &users{byName: map[string]*user{}}
+	var err error
+	for i, line := range strings.Split(string(routing.TrimBOM(htpasswd)), "\n") {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		name, rest, _ := strings.Cut(line, ":")
+		hash, _, _ := strings.Cut(rest, ":")
+		cost, notBcrypt := bcrypt.Cost([]byte(hash))
+		if notBcrypt == nil && cost <= maxBcryptCost || strings.HasPrefix(hash, "$apr1$") || strings.HasPrefix(hash, "{SHA}") {
+			u.byName[name] = cmp.Or(u.byName[name], &user{hash: hash})
+			u.decoy = u.byName[name]
+		} else if err == nil {
+			err = fmt.Errorf("line %d has no hash of bcrypt up to cost %d, apr1 or SHA; write it with htpasswd -B", i+1, maxBcryptCost)
+		}
+	}
+	return u, err
+}
+
+// checkPassword returns false if it has answered.
+func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) bool {
+	file := r.proxy.users.get(spec.Users)
+	if file == nil {
+		r.refuse(http.StatusServiceUnavailable, "The route's list of users is missing.")
+		return false
+	}
+	if name, password, ok := r.in.BasicAuth(); ok && file.decoy != nil && len(password) <= maxPassword {
+		known := file.byName[name]
+		correct, err := cmp.Or(known, file.decoy).verify(ctx, password, r.proxy.hashing)
+		if err != nil {
+			r.refuse(http.StatusServiceUnavailable, "Too many passwords wait to be checked. Try again.")
+			return false
+		}
+		if correct && known != nil {
+			r.user = name
+			return true
+		}
+	}
+	realm := strings.ReplaceAll(strings.ReplaceAll(spec.Realm, `\`, `\\`), `"`, `\"`)
+	r.ownHeader().Set("Www-Authenticate", `Basic realm="`+realm+`"`)
+	r.refuse(http.StatusUnauthorized, "")
+	return false
+}
+
+// verify hashes within a semaphore, so wrong passwords cannot take all processors.
+func (u *user) verify(ctx context.Context, password string, semaphore chan struct{}) (bool, error) {
+	digest := sha256.Sum256([]byte(u.hash + password))
+	remembered := func() bool {
+		accepted := u.accepted.Load()
+		return accepted != nil && subtle.ConstantTimeCompare(accepted[:], digest[:]) == 1
+	}
+	if remembered() {
+		return true, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, hashingWait)
+	defer cancel()
+	select {
+	case semaphore <- struct{}{}:
+		defer func() { <-semaphore }()
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	if !remembered() && !hashMatches(u.hash, password) {
+		return false, nil
+	}
+	u.accepted.Store(&digest)
+	return true, nil
+}
+
+func hashMatches(hash, password string) bool {
+	var computed string
+	if rest, ok := strings.CutPrefix(hash, "$apr1$"); ok {
+		salt, _, _ := strings.Cut(rest, "$")
+		computed = apr1(password, salt[:min(len(salt), 8)])
+	} else if strings.HasPrefix(hash, "{SHA}") {
+		sum := sha1.Sum([]byte(password))
+		computed = "{SHA}" + base64.StdEncoding.EncodeToString(sum[:])
+	} else {
+		return bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
+	}
+	return subtle.ConstantTimeCompare([]byte(computed), []byte(hash)) == 1
+}
+
+// apr1 is Apache's variant of md5crypt, the default of htpasswd.
+func apr1(password, salt string) string {
+	sum := md5.Sum([]byte(password + salt + password))
+	input := []byte(password + "$apr1$" + salt)
+	for i := range len(password) {
+		input = append(input, sum[i%md5.Size])
+	}
+	for n := len(password); n > 0; n >>= 1 {
+		input = append(input, password[0]*byte(1-n&1))
+	}
+	sum = md5.Sum(input)
+	for round := range 1000 {
+		front, back := string(sum[:]), password
+		if round%2 == 1 {
+			front, back = back, front
+		}
+		input = append(input[:0], front...)
+		if round%3 != 0 {
+			input = append(input, salt...)
+		}
+		if round%7 != 0 {
+			input = append(input, password...)
+		}
+		input = append(input, back...)
+		sum = md5.Sum(input)
+	}
+	const digits = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	out := []byte("$apr1$" + salt + "$")
+	for _, group := range [][]int{{0, 6, 12}, {1, 7, 13}, {2, 8, 14}, {3, 9, 15}, {4, 10, 5}, {11}} {
+		value := 0
+		for _, i := range group {
+			value = value<<8 | int(sum[i])
+		}
+		for range len(group) + 1 {
+			out, value = append(out, digits[value&63]), value>>6
+		}
+	}
+	return string(out)
+}

@@ -1,0 +1,154 @@
+package httpproxy
+
+import (
+	"errors"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+)
+
+const (
+	bufferSize = 32 << 10
+	maxReplay  = 64 << 10 // a body up to this size is kept, so that it can be sent again
+	// timePerByte is the waiting time that a client earns with each byte of a body, up to httpserver.StallTimeout.
+	timePerByte = 10 * time.Millisecond
+)
+
+var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
+
+var (
+	errBodyTooLarge = errors.New("the request's body is too large")
+	errBodyGone     = errors.New("the request's body cannot be read again")
+)
+
+// requestBody streams a client's body and keeps its beginning. Each attempt has a reader of its own, because the reader
+// of a failed attempt may still wait for the client.
+type requestBody struct {
+	length   int64 // -1 if unknown
+	limit    int64 // zero if unlimited
+	mayPause bool  // the client may be silent for any time
+	source   httpserver.Body
+
+	received atomic.Int64
+	end      atomic.Pointer[error] // io.EOF, or why the body broke off
+
+	readMu   sync.Mutex
+	kept     []byte // constant once end is set
+	patience time.Duration
+
+	deadlineMu sync.Mutex
+	finished   bool
+}
+
+func (b *requestBody) err() error {
+	if b == nil {
+		return io.EOF
+	}
+	if end := b.end.Load(); end != nil {
+		return *end
+	}
+	return nil
+}
+
+// complete, broken, replayable and inMemory treat nil as an empty body.
+func (b *requestBody) complete() bool   { return b.err() == io.EOF }
+func (b *requestBody) broken() bool     { return b.err() != nil && !b.complete() }
+func (b *requestBody) replayable() bool { return b == nil || b.received.Load() <= maxReplay }
+func (b *requestBody) inMemory() bool   { return b.complete() && b.replayable() }
+
+// preload reads the body until it ends or is too large to keep.
+func (b *requestBody) preload() {
+	io.CopyN(io.Discard, &bodyReader{body: b}, maxReplay+1)
+	if b.inMemory() {
+		b.length = int64(len(b.kept))
+	}
+}
+
+func (b *requestBody) readAt(p []byte, offset int64) (int, error) {
+	b.readMu.Lock()
+	defer b.readMu.Unlock()
+	switch {
+	case b.broken():
+		return 0, b.err()
+	case offset < int64(len(b.kept)):
+		return copy(p, b.kept[offset:]), nil
+	case offset != b.received.Load():
+		return 0, errBodyGone
+	case b.complete():
+		return 0, io.EOF
+	}
+	n, err := b.receive(p)
+	total := offset + int64(n)
+	if err == nil && total == b.length {
+		// HTTP/2 ends a body separately. The backend gets the last bytes only when it is sure that no more follow.
+		if _, err = b.receive(make([]byte, 1)); err == nil {
+			err = errBodyTooLarge
+		}
+	}
+	if b.limit > 0 && total > b.limit {
+		err = errBodyTooLarge
+	} else if b.length >= 0 && (total > b.length || err == io.EOF && total < b.length) {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil && err != io.EOF {
+		n = 0
+	}
+	if b.received.Add(int64(n)) <= maxReplay {
+		b.kept = append(b.kept, p[:n]...)
+	} else {
+		b.kept = nil
+	}
+	if err != nil {
+		b.end.Store(new(err))
+	}
+	return n, err
+}
+
+func (b *requestBody) receive(p []byte) (int, error) {
+	start := time.Now()
+	if !b.setDeadline(start.Add(b.patience)) {
+		return 0, errBodyGone
+	}
+	n, err := b.source.Read(p)
+	b.patience = min(b.patience-time.Since(start)+time.Duration(n)*timePerByte, httpserver.StallTimeout)
+	b.setDeadline(time.Time{})
+	return n, err
+}
+
+// setDeadline reports whether the body may still be read.
+func (b *requestBody) setDeadline(t time.Time) bool {
+	b.deadlineMu.Lock()
+	defer b.deadlineMu.Unlock()
+	if !b.finished && !b.mayPause {
+		b.source.SetReadDeadline(t)
+	}
+	return !b.finished
+}
+
+// finish ends all reading from the client, which must not outlast the handler.
+func (b *requestBody) finish() {
+	if b.complete() {
+		return
+	}
+	b.deadlineMu.Lock()
+	b.finished = true
+	b.deadlineMu.Unlock()
+	b.source.SetReadDeadline(time.Unix(1, 0))
+	b.readMu.Lock()
+	defer b.readMu.Unlock()
+	b.end.CompareAndSwap(nil, &errBodyGone)
+}
+
+type bodyReader struct {
+	body   *requestBody
+	offset int64
+}
+
+func (r *bodyReader) Read(p []byte) (int, error) {
+	n, err := r.body.readAt(p, r.offset)
+	r.offset += int64(n)
+	return n, err
+}

@@ -1,0 +1,109 @@
+package httpproxy
+
+import (
+	"cmp"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// fallbackName is what a browser shows as the subject and issuer of the self-signed certificate.
+const fallbackName = "Holt has no certificate for this host yet"
+
+type certificates struct {
+	byKey registry[string, *tls.Certificate]
+
+	once        sync.Once
+	fallback    *tls.Certificate
+	fallbackErr error
+}
+
+// choose returns the first certificate that fits the client, or else the first that exists, or else the fallback.
+func (c *certificates) choose(hello *tls.ClientHelloInfo, l *listener, name string) (*tls.Certificate, error) {
+	var fitting, first *tls.Certificate
+	try := func(keys []string) bool {
+		for i := 0; i < len(keys) && fitting == nil; i++ {
+			cert := c.byKey.get(keys[i])
+			if first = cmp.Or(first, cert); cert != nil && hello.SupportsCertificate(cert) == nil {
+				fitting = cert
+			}
+		}
+		return fitting != nil
+	}
+	l.findHost(name, false, func(h *host) bool { return try(h.spec.Certificates) })
+	try(l.certificates)
+	if first != nil {
+		return cmp.Or(fitting, first), nil
+	}
+	c.once.Do(func() { c.fallback, c.fallbackErr = selfSigned() })
+	return c.fallback, c.fallbackErr
+}
+
+func selfSigned() (*tls.Certificate, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: fallbackName}, DNSNames: []string{"no-certificate.holt.invalid"},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(2, 0, 0),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
+}
+
+func certPool(pem string) *x509.CertPool {
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(routing.TrimBOM([]byte(pem)))
+	return pool
+}
+
+// backendTLS returns a client's configuration, and an ID that differs whenever the specs differ.
+func backendTLS(spec *routing.BackendTLS, certs *certificates) (*tls.Config, string) {
+	config := &tls.Config{ServerName: spec.ServerName, InsecureSkipVerify: spec.SkipVerify}
+	if spec.CAs != "" {
+		config.RootCAs = certPool(spec.CAs)
+	}
+	if spec.ClientCertificate != "" {
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			if cert := certs.byKey.get(spec.ClientCertificate); cert != nil {
+				return cert, nil
+			}
+			return nil, fmt.Errorf("the client certificate %s is missing; create its Secret", spec.ClientCertificate)
+		}
+	}
+	if !spec.SkipVerify && len(spec.DNSNames)+len(spec.URIs) > 0 {
+		config.InsecureSkipVerify = true // crypto/tls can verify only ServerName
+		config.VerifyConnection = func(s tls.ConnectionState) error { return verifyNames(s.PeerCertificates, config.RootCAs, spec) }
+	}
+	id := sha256.Sum256(fmt.Appendf(nil, "%#v", *spec))
+	return config, string(id[:])
+}
+
+func verifyNames(chain []*x509.Certificate, roots *x509.CertPool, spec *routing.BackendTLS) error {
+	leaf, intermediates := chain[0], x509.NewCertPool()
+	for _, cert := range chain[1:] {
+		intermediates.AddCert(cert)
+	}
+	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(spec.DNSNames, func(name string) bool { return leaf.VerifyHostname(name) == nil }) ||
+		slices.ContainsFunc(leaf.URIs, func(u *url.URL) bool { return slices.Contains(spec.URIs, u.String()) }) {
+		return nil
+	}
+	return errors.New("the backend's certificate has no subject alternative name that the policy lists")
+}

@@ -1,0 +1,194 @@
+package httpproxy
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+const (
+	maxConnections = 50_000
+	// drainGrace is how long idle connections survive a drain. A request that is already on its way gets an answer.
+	drainGrace = time.Second
+)
+
+// clientConn is a client's connection, below TLS. Its fields are constant after the TLS handshake.
+type clientConn struct {
+	net.Conn
+	clients    *clients
+	local      netip.AddrPort // selects the listeners
+	peer       netip.Addr     // from the PROXY header, if there is one
+	usage      *usage         // nil for a trusted proxy, which speaks for many clients
+	peerText   string
+	unread     []byte // is read before the socket
+	secure     bool
+	serverName string
+	protocol   routing.Protocol
+	clientAuth *routing.ClientAuth // the check that the client has passed
+}
+
+func (c *clientConn) Read(p []byte) (int, error) {
+	if len(c.unread) == 0 {
+		return c.Conn.Read(p)
+	}
+	n := copy(p, c.unread)
+	c.unread = c.unread[n:]
+	return n, nil
+}
+
+func (c *clientConn) CloseWrite() error { return httpserver.CloseWrite(c.Conn) }
+
+func (c *clientConn) Close() error {
+	c.clients.remove(c)
+	return c.Conn.Close()
+}
+
+// usage counts what one client holds. A client is an address of IPv4, or a /64 of IPv6.
+type usage struct {
+	client   netip.Prefix
+	conns    int // guarded by clients.mu
+	requests atomic.Int64
+}
+
+// exceedsShare reports whether a client holds more than a quarter of what is free. So a lone client, which may be a NAT,
+// gets a fifth of a limit. A new client always gets a free place.
+func exceedsShare[N int | int64](held, free N) bool { return held > free/4 }
+
+// clients holds the connections, and limits them and their requests.
+type clients struct {
+	server      *httpserver.Server
+	maxRequests int64 // in flight; each needs a backend connection
+	inFlight    atomic.Int64
+	overShare   atomic.Uint64 // connections that assign has refused
+	drained     chan struct{} // gets a value when the last connection ends
+
+	mu                sync.Mutex
+	limit             int
+	usage             map[netip.Prefix]*usage
+	conns             map[*clientConn]bool
+	accepted, handled uint64
+}
+
+func newClients(log *slog.Logger) *clients {
+	c := &clients{
+		server: httpserver.New(log), drained: make(chan struct{}, 1),
+		limit: maxConnections, usage: map[netip.Prefix]*usage{}, conns: map[*clientConn]bool{},
+	}
+	var files syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
+		c.limit = int(min(maxConnections, files.Cur/4)) // backends and pods need descriptors too
+	}
+	c.maxRequests = 2 * int64(c.limit)
+	return c
+}
+
+// add reports whether there is room for the connection.
+func (c *clients) add(conn *clientConn) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.accepted++; len(c.conns) >= c.limit {
+		return false
+	}
+	c.handled++
+	c.conns[conn] = true
+	return true
+}
+
+// assign counts a connection for its peer, and reports whether the peer may have it.
+func (c *clients) assign(conn *clientConn) bool {
+	client := netip.PrefixFrom(conn.peer, min(conn.peer.BitLen(), 64)).Masked()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u := c.usage[client]
+	if u == nil {
+		u = &usage{client: client}
+		c.usage[client] = u
+	} else if exceedsShare(u.conns, c.limit-len(c.conns)) {
+		c.overShare.Add(1)
+		return false
+	}
+	u.conns++
+	conn.usage = u
+	return true
+}
+
+// beginRequest counts a request until endRequest. It returns the status that refuses the request, or zero.
+func (c *clients) beginRequest(conn *clientConn) (status int, reason string) {
+	free, held := c.maxRequests-c.inFlight.Add(1), int64(0)
+	if conn.usage != nil {
+		held = conn.usage.requests.Add(1) - 1
+	}
+	switch {
+	case free < 0:
+		return http.StatusServiceUnavailable, "The node has too many requests. Try again."
+	case exceedsShare(held, free):
+		return http.StatusTooManyRequests, "This address has too many open requests. Try again."
+	}
+	return 0, ""
+}
+
+func (c *clients) endRequest(conn *clientConn) {
+	if c.inFlight.Add(-1); conn.usage != nil {
+		conn.usage.requests.Add(-1)
+	}
+}
+
+func (c *clients) remove(conn *clientConn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if u := conn.usage; u != nil && c.conns[conn] {
+		if u.conns--; u.conns == 0 {
+			delete(c.usage, u.client)
+		}
+	}
+	if delete(c.conns, conn); len(c.conns) == 0 {
+		select {
+		case c.drained <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (c *clients) counts() (open int, accepted, handled uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.conns), c.accepted, c.handled
+}
+
+// wait returns when no connection is open, or ctx ends.
+func (c *clients) wait(ctx context.Context) {
+	for open, _, _ := c.counts(); open > 0 && ctx.Err() == nil; open, _, _ = c.counts() {
+		select {
+		case <-c.drained:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (c *clients) drain(ctx context.Context) {
+	c.server.Drain()
+	grace, cancel := context.WithTimeout(ctx, drainGrace)
+	defer cancel()
+	c.wait(grace)
+	c.server.CloseIdle()
+	c.wait(ctx)
+
+	c.mu.Lock()
+	c.limit = 0
+	rest := slices.Collect(maps.Keys(c.conns))
+	c.mu.Unlock()
+	for _, conn := range rest {
+		conn.Close()
+	}
+}

@@ -1,0 +1,242 @@
+package httpproxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/hex"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+const (
+	connectTimeout = 5 * time.Second
+	avoidFor       = 5 * time.Second // an endpoint that could not be reached is the last choice for this long
+	maxExternals   = 1024            // external names with pooled connections
+)
+
+// endpoints holds the destinations of all backends.
+type endpoints struct {
+	config   *Config
+	services registry[routing.EndpointsKey, *service]
+
+	mu        sync.Mutex // also serialises changes of services
+	externals map[string]*endpoint
+	retired   map[routing.EndpointsKey]*time.Timer
+}
+
+type service struct {
+	endpoints []*endpoint
+	turn      atomic.Uint32
+}
+
+type endpoint struct {
+	config  *Config
+	address string
+	addr    netip.AddrPort // invalid for an external name
+	id      string         // for sticky sessions
+	listed  context.Context
+	unlist  context.CancelFunc
+	retryAt atomic.Int64 // in Unix nanoseconds; zero while the endpoint is reachable
+	pool    pool
+}
+
+func (s *endpoints) newEndpoint(address string, addr netip.AddrPort, key routing.EndpointsKey) *endpoint {
+	id := sha256.Sum256([]byte(key.Namespace + "/" + key.Service + "/" + address))
+	e := &endpoint{config: s.config, address: address, addr: addr, id: hex.EncodeToString(id[:12])}
+	e.listed, e.unlist = context.WithCancel(context.Background())
+	return e
+}
+
+func (s *endpoints) set(key routing.EndpointsKey, addrs []netip.AddrPort) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.setLocked(key, addrs)
+}
+
+// retire removes a key later. A request of an older table may still wait for its authentication or its body.
+func (s *endpoints) retire(key routing.EndpointsKey) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if current := s.services.get(key); current != nil && s.retired[key] == nil {
+		s.retired[key] = time.AfterFunc(sideTimeout, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.services.get(key) == current {
+				s.setLocked(key, nil)
+			}
+		})
+	}
+}
+
+// dropRetired keeps a new table from using retired endpoints.
+func (s *endpoints) dropRetired(used func() map[routing.EndpointsKey]bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key := range s.retired {
+		if used()[key] {
+			s.setLocked(key, nil)
+		}
+	}
+}
+
+func (s *endpoints) setLocked(key routing.EndpointsKey, addrs []netip.AddrPort) {
+	if timer := s.retired[key]; timer != nil {
+		timer.Stop()
+		delete(s.retired, key)
+	}
+	old, next := map[netip.AddrPort]*endpoint{}, new(service)
+	next.turn.Store(rand.Uint32() / 2)
+	if current := s.services.get(key); current != nil {
+		next.turn.Store(current.turn.Load())
+		for _, e := range current.endpoints {
+			old[e.addr] = e
+		}
+	}
+	for _, addr := range slices.Compact(slices.SortedFunc(slices.Values(addrs), netip.AddrPort.Compare)) {
+		e := old[addr]
+		if delete(old, addr); e == nil {
+			e = s.newEndpoint(addr.String(), addr, key)
+		}
+		next.endpoints = append(next.endpoints, e)
+	}
+	if len(addrs) == 0 {
+		s.services.remove(key)
+	} else {
+		s.services.put(key, next)
+	}
+	for _, e := range old {
+		e.unlist()
+		e.pool.close()
+	}
+}
+
+func (s *endpoints) close() {
+	for key := range s.services.all() {
+		s.set(key, nil)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.forgetExternals()
+}
+
+func (s *endpoints) forgetExternals() {
+	for _, e := range s.externals {
+		e.pool.close()
+	}
+	s.externals = map[string]*endpoint{}
+}
+
+func (s *endpoints) external(address string) *endpoint {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.externals[address] == nil {
+		if s.externals == nil || len(s.externals) >= maxExternals {
+			s.forgetExternals()
+		}
+		s.externals[address] = s.newEndpoint(address, netip.AddrPort{}, routing.EndpointsKey{})
+	}
+	return s.externals[address]
+}
+
+// pick returns the next permitted endpoint that was not tried, or nil.
+func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
+	if b.external != "" {
+		if len(tried) > 0 {
+			return nil
+		}
+		return s.external(b.external)
+	}
+	service := s.services.get(b.spec.Endpoints)
+	if service == nil {
+		return nil
+	}
+	var avoided *endpoint
+	permits, start, count := s.config.Permits, service.turn.Add(1), uint64(len(service.endpoints))
+	for i := range count {
+		e := service.endpoints[(uint64(start)+i)%count]
+		if slices.Contains(tried, e) || !permits(e.addr) {
+			continue
+		}
+		if e.worthTrying() {
+			if i > 0 {
+				service.turn.Add(uint32(i)) // or e would get the turns of the skipped endpoints too
+			}
+			return e
+		}
+		avoided = cmp.Or(avoided, e)
+	}
+	return avoided
+}
+
+// byID returns the usable endpoint of a sticky session, or nil.
+func (s *endpoints) byID(b *routing.Backend, id string) *endpoint {
+	if service := s.services.get(b.Endpoints); service != nil && !b.Invalid {
+		for _, e := range service.endpoints {
+			if e.id == id && s.config.Permits(e.addr) && e.worthTrying() {
+				return e
+			}
+		}
+	}
+	return nil
+}
+
+func (e *endpoint) avoid() { e.retryAt.Store(time.Now().Add(avoidFor).UnixNano()) }
+
+// worthTrying lets one request in each period through to an endpoint that could not be reached.
+func (e *endpoint) worthTrying() bool {
+	at := e.retryAt.Load()
+	if at == 0 {
+		return true
+	}
+	now := time.Now().UnixNano()
+	clockStepped := at > now+int64(avoidFor)
+	return (now >= at || clockStepped) && e.retryAt.CompareAndSwap(at, now+int64(avoidFor))
+}
+
+// connectError means that the endpoint got no part of the request.
+type connectError struct{ error }
+
+func (e connectError) Unwrap() error { return e.error }
+
+// connect dials the endpoint, with TLS if config is set. It gives up when the endpoint is removed.
+func (e *endpoint) connect(parent context.Context, timeout time.Duration, config *tls.Config, protocols ...string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(parent, cmp.Or(timeout, connectTimeout))
+	defer cancel()
+	defer context.AfterFunc(e.listed, cancel)()
+	dial := e.config.Dial
+	if !e.addr.IsValid() {
+		dial = e.config.DialExternal
+	}
+	conn, err := dial(ctx, "tcp", e.address)
+	if err != nil {
+		if parent.Err() == nil {
+			e.avoid()
+		}
+		return nil, connectError{err}
+	}
+	e.retryAt.Store(0)
+	probeHost(conn)
+	if config == nil {
+		return conn, nil
+	}
+	config = config.Clone()
+	config.NextProtos = protocols
+	if config.ServerName == "" {
+		config.ServerName, _, _ = net.SplitHostPort(e.address)
+	}
+	secure := tls.Client(conn, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, connectError{err}
+	}
+	return secure, nil
+}

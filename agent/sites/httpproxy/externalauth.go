@@ -1,0 +1,130 @@
+package httpproxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+var errAuthFailed = errors.New("the external authentication failed")
+
+// checkExternally returns false if it has answered.
+func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth) bool {
+	ctx, cancel := context.WithTimeout(ctx, sideTimeout)
+	defer cancel()
+	original := r.origin.scheme + "://" + r.in.Host + r.target()
+	answer, err := askAuthServer(ctx, r, spec, original)
+	if err != nil {
+		r.fail(fmt.Errorf("%w: %w", errAuthFailed, err))
+		return false
+	}
+	defer discard(answer)
+	h := r.ownHeader()
+	switch status := answer.StatusCode; {
+	case status < 300:
+		for _, name := range spec.ResponseHeaders {
+			if name = http.CanonicalHeaderKey(name); !framing(name) && name != "Host" {
+				r.out.remove(name)
+				for _, value := range answer.Header[name] {
+					r.out.add(name, value)
+				}
+			}
+		}
+		h["Set-Cookie"] = answer.Header["Set-Cookie"] // a renewed session
+		return true
+	case status == http.StatusUnauthorized && spec.SignIn != "":
+		location := expand(r, spec.SignIn)
+		if template := string(spec.SignIn); !strings.Contains(location, "?") {
+			location += "?rd=" + url.QueryEscape(original)
+		} else if !strings.Contains(template, "?rd=") && !strings.Contains(template, "&rd=") {
+			location += "&rd=" + url.QueryEscape(original)
+		}
+		h["Location"], h["Set-Cookie"] = []string{location}, answer.Header["Set-Cookie"]
+		r.writeText(http.StatusFound, "")
+	case status < 500 && spec.URL == "":
+		r.relay(answer)
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		h["Www-Authenticate"] = answer.Header["Www-Authenticate"]
+		r.refuse(status, "")
+	default:
+		r.fail(fmt.Errorf("%w: its server answered %d", errAuthFailed, status))
+	}
+	return false
+}
+
+func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, original string) (*http.Response, error) {
+	b := r.route.rule.auth
+	o := &outbound{method: r.in.Method, host: r.in.Host, target: r.target(), hops: r.out.hops}
+	if prefix := strings.Trim(spec.PathPrefix, "/"); prefix != "" {
+		o.target = "/" + escapePath(prefix) + o.target
+	}
+	if spec.URL != "" {
+		u, err := authURL(r, spec)
+		if err != nil {
+			return nil, err
+		}
+		o.method, o.host, o.target = cmp.Or(spec.Method, http.MethodGet), u.Host, u.RequestURI()
+		if spec.Backend == nil {
+			b = &backend{spec: b.spec, external: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), strconv.Itoa(int(usualPort(u.Scheme)))))}
+		}
+		if u.Scheme == "https" && b.tls == nil {
+			b = &backend{spec: b.spec, external: b.external, tls: &tls.Config{ServerName: u.Hostname()}, tlsID: "https://" + u.Hostname()}
+		}
+	}
+	for _, f := range r.out.header {
+		listed := func(name string) bool { return name == "*" || strings.EqualFold(name, f.name) }
+		if f.name == "Authorization" || describesOrigin(f.name) || slices.ContainsFunc(spec.RequestHeaders, listed) {
+			o.add(f.name, f.value)
+		}
+	}
+	o.set("X-Original-Url", original)
+	o.set("X-Original-Uri", r.target())
+	o.set("X-Original-Method", r.in.Method)
+	o.set("X-Forwarded-Uri", r.target())
+	o.set("X-Forwarded-Method", r.in.Method)
+	o.set("X-Auth-Request-Redirect", r.target())
+	if body := r.out.body; body != nil && spec.MaxBodyBytes > 0 {
+		if body.preload(); body.broken() {
+			return nil, body.err()
+		}
+		if !body.inMemory() || len(body.kept) > spec.MaxBodyBytes {
+			return nil, errBodyTooLarge
+		}
+		o.body = body
+	}
+	answer, _, err := r.proxy.endpoints.send(ctx, b, o, nil)
+	return answer, err
+}
+
+// authURL expands the URL. A client must not choose the server that checks it, so the only variable in the URL's host is
+// the exact name of the route's host.
+func authURL(r *request, spec *routing.ExternalAuth) (*url.URL, error) {
+	u, err := url.Parse(expand(r, spec.URL))
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !validTarget(u.RequestURI()) {
+		return nil, fmt.Errorf("%q is no valid URL of HTTP or HTTPS", spec.URL)
+	}
+	_, written, _ := strings.Cut(string(spec.URL), "://")
+	if r.route.exact {
+		for _, name := range []string{"$host", "$http_host", "$best_http_host"} {
+			written = strings.Replace(written, name, r.host, 1)
+		}
+	}
+	for _, end := range []string{"/", "?", "$request_uri", "$uri"} {
+		written, _, _ = strings.Cut(written, end)
+	}
+	if name, ok := parseHost(written); !ok || name == "" {
+		return nil, fmt.Errorf("%q has no fixed host; write the name, or give the route a host without a wildcard", spec.URL)
+	}
+	u.Host = written
+	return u, nil
+}

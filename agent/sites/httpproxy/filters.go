@@ -1,0 +1,168 @@
+package httpproxy
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// maxMirrors bounds the mirrored requests in flight. Further copies are dropped.
+const maxMirrors = 256
+
+type filters struct {
+	spec              *routing.Filters
+	request, response headerChanges
+	mirrors           []*backend // of spec.Mirrors
+}
+
+type headerChanges struct {
+	remove []string
+	add    []field
+}
+
+// apply changes the request to the backend. It returns false if it has answered instead.
+func (f *filters) apply(r *request) bool {
+	if f.spec.Redirect != nil {
+		redirect(r, f.spec.Redirect)
+		return false
+	}
+	for _, name := range f.request.remove {
+		r.out.remove(name)
+	}
+	for _, h := range f.request.add {
+		if h.name == "Host" {
+			r.out.host = h.value
+		} else {
+			r.out.add(h.name, h.value)
+		}
+	}
+	r.out.host = cmp.Or(f.spec.RewriteHost, r.out.host)
+	return rewritePath(r, f.spec.RewritePath)
+}
+
+// rewritePath returns false if it has refused the request.
+func rewritePath(r *request, spec *routing.PathRewrite) (ok bool) {
+	if spec == nil {
+		return true
+	}
+	if r.out.target, ok = r.path.rewrite(spec, &r.route.rule.matcher, r.query); !ok {
+		r.refuse(http.StatusBadRequest, "The path is not valid after the route's rewrite.")
+	}
+	return ok
+}
+
+func (f *filters) applyToAnswer(r *request, h http.Header) {
+	if f.spec.CORS != nil {
+		addCORS(r.in, f.spec.CORS, h)
+	}
+	for _, name := range f.response.remove {
+		h[name] = nil
+	}
+	for _, add := range f.response.add {
+		if add.name != "Strict-Transport-Security" || r.origin.scheme == "https" { // RFC 6797, section 7.2
+			h[add.name] = append(h[add.name], add.value)
+		}
+	}
+}
+
+func redirect(r *request, spec *routing.Redirect) {
+	location := expand(r, spec.URL)
+	if spec.URL == "" {
+		if !rewritePath(r, spec.Path) {
+			return
+		}
+		scheme, host, port := r.origin.scheme, cmp.Or(spec.Hostname, r.host), r.origin.port
+		if host == "" {
+			r.refuse(http.StatusBadRequest, "The request has no host.")
+			return
+		}
+		if spec.Scheme != "" {
+			scheme, port = spec.Scheme, usualPort(spec.Scheme)
+		}
+		if port = cmp.Or(spec.Port, port); port != usualPort(scheme) {
+			host += ":" + strconv.Itoa(int(port))
+		}
+		location = scheme + "://" + host + r.out.target
+	}
+	r.ownHeader().Set("Location", location)
+	r.writeText(cmp.Or(spec.Status, http.StatusFound), "")
+}
+
+// expand replaces the variables of a URL. All values keep their escapes, and cannot turn a path into a host.
+func expand(r *request, template routing.Template) string {
+	room := 4 * httpserver.MaxHeaderBytes
+	text := os.Expand(string(template), func(name string) string {
+		if room < 0 {
+			return ""
+		}
+		value := variable(r, name)
+		room -= len(value)
+		return value
+	})
+	if strings.HasPrefix(text, "/") && !strings.HasPrefix(string(template), "//") {
+		return "/" + strings.TrimLeft(text, `/\`)
+	}
+	return text
+}
+
+func variable(r *request, name string) string {
+	switch name {
+	case "scheme":
+		return r.origin.scheme
+	case "host":
+		return r.host
+	case "http_host", "best_http_host":
+		return r.in.Host
+	case "request_uri":
+		return r.target()
+	case "escaped_request_uri":
+		return url.QueryEscape(r.target())
+	case "uri":
+		return r.path.escaped
+	case "args":
+		return r.in.URL.RawQuery
+	case "is_args":
+		return r.query[:min(len(r.query), 1)]
+	case "request_method":
+		return url.QueryEscape(r.in.Method)
+	case "remote_addr":
+		return r.origin.text
+	}
+	return "$" + name
+}
+
+// mirror sends copies of the request in the background.
+func mirror(r *request) {
+	p := r.proxy
+	for _, f := range r.filters {
+		for i, b := range f.mirrors {
+			if !r.out.body.inMemory() || r.out.upgrade != "" || rand.Float64() >= f.spec.Mirrors[i].Fraction {
+				continue
+			}
+			select {
+			case p.mirrors <- struct{}{}:
+			default:
+				return
+			}
+			o := r.out
+			o.header, o.retry = slices.Clone(o.header), nil
+			go func() {
+				defer func() { <-p.mirrors }()
+				ctx, cancel := context.WithTimeout(p.background, sideTimeout)
+				defer cancel()
+				if answer, _, err := p.endpoints.send(ctx, b, &o, nil); err == nil {
+					discard(answer)
+				}
+			}()
+		}
+	}
+}

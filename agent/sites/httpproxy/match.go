@@ -1,0 +1,101 @@
+package httpproxy
+
+import (
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+type matcher struct {
+	never                   bool // a regular expression is invalid
+	pathType                routing.PathType
+	path, method            string
+	regex                   *regexp.Regexp
+	headers, query, cookies []valueMatcher
+}
+
+type valueMatcher struct {
+	name, value string
+	regex       *regexp.Regexp
+}
+
+func compileMatch(spec *routing.Match) matcher {
+	m := matcher{pathType: spec.PathType, path: spec.Path, method: spec.Method}
+	regex := func(wanted bool, text string) *regexp.Regexp {
+		if !wanted {
+			return nil
+		}
+		// An encoded line break must not take a path out of a rule that ends with ".*".
+		re, err := regexp.Compile("(?s)" + text)
+		m.never = m.never || err != nil
+		return re
+	}
+	values := func(specs []routing.ValueMatch) (out []valueMatcher) {
+		for _, v := range specs {
+			out = append(out, valueMatcher{v.Name, v.Value, regex(v.Regex, v.Value)})
+		}
+		return out
+	}
+	m.regex = regex(spec.PathType == routing.PathRegex, spec.Path)
+	m.headers, m.query, m.cookies = values(spec.Headers), values(spec.Query), values(spec.Cookies)
+	for i := range m.headers {
+		m.headers[i].name = http.CanonicalHeaderKey(m.headers[i].name)
+	}
+	if decoded, err := url.PathUnescape(m.path); err == nil {
+		m.path = decoded
+	}
+	if m.pathType == routing.PathPrefix {
+		m.path = strings.TrimRight(m.path, "/")
+	}
+	return m
+}
+
+func (m *matcher) matches(r *request) bool {
+	if m.never || !m.matchesPath(r.path.decoded) || m.method != "" && m.method != r.in.Method {
+		return false
+	}
+	for _, v := range m.headers {
+		values := r.in.Header[v.name]
+		if v.name == "Host" {
+			values = []string{r.in.Host}
+		}
+		if len(values) == 0 || !v.matches(strings.Join(values, ",")) {
+			return false
+		}
+	}
+	for _, v := range m.query {
+		if r.parameters == nil {
+			r.parameters = r.in.URL.Query()
+		}
+		if values := r.parameters[v.name]; len(values) == 0 || !v.matches(values[0]) {
+			return false
+		}
+	}
+	for _, v := range m.cookies {
+		if c, err := r.in.Cookie(v.name); err != nil || !v.matches(c.Value) {
+			return false
+		}
+	}
+	return true
+}
+
+func (m *matcher) matchesPath(path string) bool {
+	switch m.pathType {
+	case routing.PathExact:
+		return path == m.path
+	case routing.PathRegex:
+		return m.regex.MatchString(path)
+	}
+	rest, ok := strings.CutPrefix(path, m.path)
+	return ok && (m.pathType == routing.PathStringPrefix || rest == "" || rest[0] == '/')
+}
+
+func (v valueMatcher) matches(value string) bool {
+	if v.regex != nil {
+		return v.regex.MatchString(value)
+	}
+	return value == v.value
+}

@@ -1,0 +1,120 @@
+package httpproxy
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// A backend may lead back to the sites. hopsHeader counts the passes of a request, which ends such loops.
+const (
+	hopsHeader = "X-Holt-Hops"
+	maxHops    = 8
+)
+
+// field is a header with a canonical name.
+type field struct{ name, value string }
+
+// outbound is a request to a backend. All its strings are valid in their places.
+type outbound struct {
+	method, host, target string
+	header               []field // without Host and the headers of framing
+	upgrade              string
+	wantsTrailers        bool
+	hops                 int
+	body                 *requestBody // nil without a body
+	timeouts             routing.Timeouts
+	retry                *routing.Retry
+}
+
+func (o *outbound) add(name, value string) { o.header = append(o.header, field{name, value}) }
+
+func (o *outbound) remove(name string) {
+	o.header = slices.DeleteFunc(o.header, func(f field) bool { return dashed(f.name) == dashed(name) })
+}
+
+func (o *outbound) set(name, value string) {
+	o.remove(name)
+	o.add(name, value)
+}
+
+// dashed returns the name that CGI and its heirs take a header for: to them X_user is X-User.
+func dashed(name string) string {
+	if strings.IndexByte(name, '_') < 0 {
+		return name
+	}
+	return http.CanonicalHeaderKey(strings.ReplaceAll(name, "_", "-"))
+}
+
+func (o *outbound) idempotent() bool {
+	switch o.method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace, http.MethodPut, http.MethodDelete:
+		return true
+	}
+	return false
+}
+
+// appendHead appends the request line and the headers of HTTP/1.1.
+func (o *outbound) appendHead(b []byte) []byte {
+	b = append(append(append(append(b, o.method...), ' '), o.target...), " HTTP/1.1\r\n"...)
+	b = appendField(b, "Host", o.host)
+	for _, f := range o.header {
+		b = appendField(b, f.name, f.value)
+	}
+	b = appendField(b, hopsHeader, strconv.Itoa(o.hops+1))
+	if o.upgrade != "" {
+		b = appendField(appendField(b, "Connection", "Upgrade"), "Upgrade", o.upgrade)
+	}
+	switch {
+	case o.body == nil:
+		if o.method == http.MethodPost || o.method == http.MethodPut || o.method == http.MethodPatch {
+			b = appendField(b, "Content-Length", "0")
+		}
+	case o.body.length < 0:
+		b = appendField(b, "Transfer-Encoding", "chunked")
+	default:
+		b = appendField(b, "Content-Length", strconv.FormatInt(o.body.length, 10))
+	}
+	return append(b, "\r\n"...)
+}
+
+func appendField(b []byte, name, value string) []byte {
+	return append(append(append(append(b, name...), ": "...), value...), "\r\n"...)
+}
+
+// hopByHop reports whether a header concerns only one connection.
+func hopByHop(name string) bool {
+	switch name {
+	case "Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Proxy-Authorization",
+		"Te", "Trailer", "Transfer-Encoding", "Upgrade", "Http2-Settings":
+		return true
+	}
+	return false
+}
+
+// framing reports whether only the proxy may write a header.
+func framing(name string) bool {
+	return name == "Content-Length" || name == "Expect" || name == hopsHeader || hopByHop(name)
+}
+
+// removeConnectionOptions removes the headers that the Connection header names.
+func removeConnectionOptions(h http.Header) {
+	for _, value := range h["Connection"] {
+		for name := range strings.SplitSeq(value, ",") {
+			if name != "keep-alive" {
+				h.Del(strings.TrimSpace(name))
+			}
+		}
+	}
+}
+
+// first is Header.Get for a canonical name.
+func first(h http.Header, name string) string {
+	if values := h[name]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
+}

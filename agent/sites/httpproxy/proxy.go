@@ -1,0 +1,181 @@
+package httpproxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Config connects a Proxy with the agent. Every field is optional.
+type Config struct {
+	Log  *slog.Logger
+	Node string // the label controller_pod of the metrics
+
+	// Dial connects to endpoints. The caller of SetEndpoints leaves forbidden addresses out.
+	Dial dialFunc
+	// DialExternal connects to the URLs of external authentication. It must refuse forbidden addresses. The default refuses all.
+	DialExternal dialFunc
+	// Permits is asked whenever an endpoint is picked.
+	Permits func(backend netip.AddrPort) bool
+
+	// HTTPChallenge answers ACME's HTTP-01. A request for an unknown token is routed as usual.
+	HTTPChallenge func(host, token string) (keyAuthorization string, ok bool)
+	// ALPNChallenge returns the certificate for ACME's TLS-ALPN-01, or nil.
+	ALPNChallenge func(serverName string) *tls.Certificate
+
+	Settings Settings // until the first SetSettings
+
+	ackTimeout time.Duration // tests shorten it
+}
+
+// Settings may change while the proxy runs.
+type Settings struct {
+	ProxyProtocolFrom []netip.Prefix // these peers must send a PROXY header
+	TrustedProxies    []netip.Prefix // the X-Forwarded headers of these peers are believed
+	AccessLog         io.Writer
+	AccessLogFormat   string // "combined", which is the default, "common", "ingress-nginx" or "json"
+	Compress          bool   // for all rules
+}
+
+// Proxy serves the sites of a node.
+type Proxy struct {
+	config   Config
+	settings atomic.Pointer[settings]
+	tableMu  sync.Mutex // serialises SetTable and SetEndpoints
+	table    atomic.Pointer[table]
+
+	certificates certificates
+	users        registry[string, *users]
+	endpoints    endpoints
+	clients      *clients
+	tlsConfig    *tls.Config
+	accessLog    logBuffer
+
+	background context.Context // ends with Drain
+	stop       context.CancelFunc
+	mirrors    chan struct{} // a semaphore for mirrored requests
+	hashing    chan struct{} // a semaphore for password hashes
+	lastWarned atomic.Int64  // in Unix seconds
+}
+
+type settings struct {
+	Settings
+	formatLog logFormat
+}
+
+// New returns a proxy with an empty table. Drain releases it.
+func New(config Config) (*Proxy, error) {
+	config.Log = cmp.Or(config.Log, slog.Default())
+	config.ackTimeout = cmp.Or(config.ackTimeout, ackTimeout)
+	if config.Permits == nil {
+		config.Permits = func(netip.AddrPort) bool { return true }
+	}
+	if config.Dial == nil {
+		config.Dial = new(net.Dialer).DialContext
+	}
+	if config.DialExternal == nil {
+		config.DialExternal = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
+	}
+	p := &Proxy{config: config, mirrors: make(chan struct{}, maxMirrors), hashing: make(chan struct{}, 1)}
+	if err := p.SetSettings(config.Settings); err != nil {
+		return nil, err
+	}
+	p.background, p.stop = context.WithCancel(context.Background())
+	p.endpoints.config, p.endpoints.retired = &p.config, map[routing.EndpointsKey]*time.Timer{}
+	p.tlsConfig = &tls.Config{GetConfigForClient: p.configForClient}
+	empty := &table{unmatched: &routeStats{labels: routeLabels{source: routing.Source{Name: "-"}}}}
+	empty.services = empty.listServices
+	p.table.Store(empty)
+	p.clients = newClients(config.Log)
+	return p, nil
+}
+
+// SetSettings replaces the settings for new connections and requests. After an error the old settings stay.
+func (p *Proxy) SetSettings(s Settings) error {
+	format, err := logFormatNamed(s.AccessLogFormat)
+	if err == nil {
+		p.settings.Store(&settings{s, format})
+	}
+	return err
+}
+
+// SetTable puts a table in force.
+func (p *Proxy) SetTable(t *routing.Table) {
+	p.tableMu.Lock()
+	defer p.tableMu.Unlock()
+	next := compileTable(t, p.table.Load(), &p.certificates)
+	p.endpoints.dropRetired(next.services)
+	p.table.Store(next)
+}
+
+// SetEndpoints replaces the endpoints of a key. Requests in flight to removed endpoints go on.
+func (p *Proxy) SetEndpoints(key routing.EndpointsKey, addrs []netip.AddrPort) {
+	p.tableMu.Lock()
+	defer p.tableMu.Unlock()
+	if len(addrs) == 0 && !p.table.Load().services()[key] {
+		p.endpoints.retire(key)
+	} else {
+		p.endpoints.set(key, addrs)
+	}
+}
+
+// SetCertificate replaces the certificate of a key "namespace/name". Nil removes it. After an error the old one stays.
+func (p *Proxy) SetCertificate(key string, certPEM, keyPEM []byte) error {
+	if certPEM == nil && keyPEM == nil {
+		p.certificates.byKey.remove(key)
+		return nil
+	}
+	cert, err := routing.KeyPair(certPEM, keyPEM)
+	if err == nil {
+		if leaf := cert.Leaf; leaf != nil { // the other fields are never read, and would lengthen every garbage collection
+			cert.Leaf = &x509.Certificate{DNSNames: leaf.DNSNames, IPAddresses: leaf.IPAddresses, NotAfter: leaf.NotAfter}
+		}
+		p.certificates.byKey.put(key, &cert)
+	}
+	return err
+}
+
+// SetUsers replaces the htpasswd file of a key. Nil removes it. The error names the first bad line; good lines still count.
+func (p *Proxy) SetUsers(key string, htpasswd []byte) error {
+	if htpasswd == nil {
+		p.users.remove(key)
+		return nil
+	}
+	u, err := parseUsers(htpasswd)
+	p.users.put(key, u)
+	return err
+}
+
+// Collector returns the metrics, under the names of ingress-nginx.
+func (p *Proxy) Collector() prometheus.Collector { return collector{p} }
+
+// Drain asks clients to leave, and waits for their requests until ctx ends. Then it cuts the remaining connections.
+// The caller stops accepting first. The proxy serves nothing afterwards.
+func (p *Proxy) Drain(ctx context.Context) {
+	p.clients.drain(ctx)
+	p.stop()
+	p.endpoints.close()
+	p.accessLog.wait(ctx)
+}
+
+// warn logs at most one line a second, because clients decide how often requests fail.
+func (p *Proxy) warn(message string, source routing.Source, err error) {
+	if now := time.Now().Unix(); p.lastWarned.Swap(now) != now {
+		p.config.Log.Warn(message, "kind", source.Kind, "namespace", source.Namespace, "name", source.Name, "error", err)
+	}
+}

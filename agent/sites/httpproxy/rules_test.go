@@ -1,0 +1,246 @@
+package httpproxy
+
+import (
+	"compress/gzip"
+	"io"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+func fixed(status int, match routing.Match) *routing.Rule {
+	return &routing.Rule{Status: status, Match: match}
+}
+
+func always(status int) []*routing.Rule { return []*routing.Rule{{Status: status}} }
+
+func TestHostsAndListeners(t *testing.T) {
+	s, only := newSite(t, Config{}), []*routing.Rule{fixed(211, routing.Match{Path: "/only"})}
+	s.listen(routing.Listener{Port: 80, Protocol: routing.HTTP, Hosts: []routing.Host{
+		{Rules: always(210)}, {Name: "a.test", Rules: only}, {Name: "final.test", Final: true, Rules: only},
+		{Name: "*.test", Rules: always(212)}, {Name: "*.one.test", SingleLabel: true, Rules: always(213)},
+	}}, routing.Listener{Port: 80, Protocol: routing.HTTP, Hostname: "*.isolated.test"})
+	for target, status := range map[string]int{
+		"other": 210, "test": 210, "A.Test.:80/only": 211, "a.test": 212, "final.test": 404, "x.one.test": 213, "x.y.one.test": 212, "x.isolated.test": 404,
+	} {
+		s.get("http://" + target).want(status)
+	}
+	s.listen(routing.Listener{Port: 80, Protocol: routing.HTTP},
+		routing.Listener{Address: netip.MustParseAddr("127.0.0.1"), Port: 80, Protocol: routing.HTTP, Hosts: []routing.Host{{Rules: always(214)}}})
+	s.get("http://other").want(214)
+}
+
+func TestMatches(t *testing.T) {
+	s, v := newSite(t, Config{}), []routing.ValueMatch{{Name: "v", Value: "1"}}
+	s.route(fixed(500, routing.Match{PathType: routing.PathRegex, Path: "("}),
+		fixed(210, routing.Match{PathType: routing.PathExact, Path: "/a"}), fixed(211, routing.Match{Path: "/a/"}),
+		fixed(212, routing.Match{PathType: routing.PathStringPrefix, Path: "/a"}), fixed(213, routing.Match{PathType: routing.PathRegex, Path: "^/r/.*$"}),
+		fixed(214, routing.Match{Query: v}), fixed(215, routing.Match{Headers: v}), fixed(216, routing.Match{Cookies: v}), fixed(217, routing.Match{Method: "PUT"}))
+	for target, status := range map[string]int{"/a": 210, "/a/": 211, "/a/b": 211, "/ab": 212, "/r/%0A": 213, "/?v=1": 214, "/?v=2&v=1": 404} {
+		s.get(target).want(status)
+	}
+	s.get("/", "V: 1").want(215)
+	s.get("/", "Cookie: u=2; v=1").want(216)
+	s.send("PUT /", nil).want(217)
+}
+
+func TestSpellingsOfHostsAndPaths(t *testing.T) {
+	s := newSite(t, Config{})
+	s.pods("web", echo(""))
+	s.route(fixed(403, routing.Match{Path: "/admin"}), &routing.Rule{Backends: to("web")})
+	ask := func(target, host string) reply {
+		return s.raw("GET " + target + " HTTP/1.1\r\nHost: " + host + "\r\n\r\n")
+	}
+	for target := range strings.FieldsSeq("//admin /x/../admin /x/%2e%2E/admin /%61dmin /./admin /../admin /%2fadmin http://a.test/admin") {
+		ask(target, "a.test").want(403)
+	}
+	for target := range strings.FieldsSeq(`/x/..%2fadmin /x/..;/admin /x\..\admin /admin%00 /admin#x /%zz * a:b http://u@a.test/`) {
+		ask(target, "a.test").want(400)
+	}
+	for _, host := range []string{"a.test:80@b.test", "a.test/x", "a..test", ".test", "*.test", "a.test:x", "a.test b", `a.test"`, "\u212a.test", ""} {
+		ask("/", host).want(400)
+	}
+	ask("/a//b%2Fc/./{d}?x=%zz;y", "a.test").want(200, "Target: /a//b%2Fc/{d}?x=%zz;y")
+	ask("http://a.test", "b.test").want(200, "Got-Host: a.test")
+	s.raw("CONNECT a.test:80 HTTP/1.1\r\nHost: a.test\r\n\r\n").want(400)
+}
+
+func TestRewrites(t *testing.T) {
+	s := newSite(t, Config{})
+	s.pods("web", echo(""))
+	prefix, regex := routing.Match{Path: "/old"}, routing.Match{PathType: routing.PathRegex, Path: "^/old(.*)"}
+	for _, c := range []struct {
+		match               routing.Match
+		kind                routing.RewriteType
+		value, target, want string
+	}{
+		{prefix, routing.ReplaceFullPath, "/a b\r\n", "/old/x?q", "/a%20b%0D%0A?q"},
+		{prefix, routing.ReplacePrefix, "/new/", "//%6fld/a%2Fb", "/new/a%2Fb"},
+		{prefix, routing.ReplacePrefix, "/", "/old", "/"},
+		{routing.Match{Path: "/"}, routing.ReplacePrefix, "/new", "/x", "/new/x"},
+		{regex, routing.ReplaceTemplate, "$1$7", "/old/%3F%0D%0A", "/%3F%0D%0A"},
+		{regex, routing.ReplaceTemplate, "/?p=$1", "/olda&b?q", "/?p=a%26b&q"},
+		{regex, routing.ReplaceTemplate, "/files/$1", "/old../key", ""},
+	} {
+		s.route(&routing.Rule{Match: c.match, Backends: to("web"), Filters: routing.Filters{RewriteHost: "b.test", RewritePath: &routing.PathRewrite{Type: c.kind, Value: c.value}}})
+		if c.want == "" {
+			s.get(c.target).want(400)
+		} else {
+			s.get(c.target).want(200, "Target: "+c.want, "Got-Host: b.test")
+		}
+	}
+}
+
+func TestRedirects(t *testing.T) {
+	s := newSite(t, Config{})
+	for want, spec := range map[string]routing.Redirect{
+		"http://a.test//x/%0A?q":             {Scheme: "http"},
+		"https://b.test:8443/new?q":          {Hostname: "b.test", Port: 8443, Path: &routing.PathRewrite{Value: "/new"}},
+		"https://www.a.test//x/%0A?q&$other": {URL: "$scheme://www.$host$uri$is_args$args&$other"},
+		"/x/%0A?q":                           {URL: "$request_uri"},
+	} {
+		s.route(&routing.Rule{RedirectToHTTPS: true, Filters: routing.Filters{Redirect: &spec}})
+		s.get("//x/%0A?q").want(302, "Location: "+want)
+	}
+	s.get("http://a.test:80/x?q", "X-Forwarded-Proto: https").want(308, "Location: https://a.test/x?q")
+}
+
+func TestHeaderChanges(t *testing.T) {
+	s := newSite(t, Config{})
+	s.pods("web", echo("one"))
+	changes := routing.HeaderChanges{
+		Remove: []string{"pod"}, Add: []routing.Header{{Name: "add", Value: "$host"}},
+		Set: []routing.Header{{Name: "set", Value: "new"}, {Name: "content-length", Value: "9"}, {Name: "strict-transport-security", Value: "max-age=1"}},
+	}
+	web := to("web")
+	web[0].Filters.RequestHeaders = changes
+	s.route(&routing.Rule{Backends: web, Filters: routing.Filters{ResponseHeaders: changes}})
+	s.get("/", "Pod: x", "Set: old", "Add: old", "Connection: set, hop", "Hop: x", "Proxy: x").
+		want(200, "Pod", "Got-Pod", "Got-Set: new", "Got-Add: old,$host", "Got-Hop", "Got-Proxy", "Set: new", "Strict-Transport-Security: max-age=1")
+	s.get("http://a.test").want(200, "Strict-Transport-Security")
+
+	const twoLines = "x\r\nExtra: y"
+	for _, f := range []routing.Filters{
+		{RequestHeaders: routing.HeaderChanges{Set: []routing.Header{{Name: "a", Value: twoLines}}}},
+		{ResponseHeaders: routing.HeaderChanges{Add: []routing.Header{{Name: twoLines}}}},
+		{RewriteHost: twoLines}, {Redirect: &routing.Redirect{URL: twoLines}},
+	} {
+		s.route(&routing.Rule{Backends: web, Filters: f})
+		s.get("/").want(500, "Extra")
+	}
+}
+
+func TestClientAddresses(t *testing.T) {
+	s := newSite(t, Config{})
+	ranges := func(text string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(text)} }
+	s.pods("web", echo(""))
+	s.route(&routing.Rule{Match: routing.Match{Path: "/office"}, Status: 200, AllowSources: ranges("192.0.2.0/24"), DenySources: ranges("192.0.2.9/32")},
+		&routing.Rule{Backends: to("web")})
+	claims := []string{"X-Forwarded-For: 192.0.2.9, 192.0.2.1", "X_Real_IP: x", "X-Forwarded-Proto: http", "Forwarded: for=x"}
+	s.get("/", claims...).want(200, "Got-X-Forwarded-For: 127.0.0.1", "Got-X_Real_IP", "Got-X-Forwarded-Proto: https", "Got-X-Forwarded-Port: 443",
+		`Got-Forwarded: for=127.0.0.1;host="a.test";proto=https`)
+	s.get("/office", claims...).want(403)
+
+	s.proxy.SetSettings(Settings{TrustedProxies: ranges("127.0.0.0/8")})
+	s.get("/", claims...).want(200, "Got-X-Forwarded-For: 192.0.2.9, 192.0.2.1, 127.0.0.1", "Got-X-Real-IP: 192.0.2.1", "Got-X-Forwarded-Proto: http")
+	s.get("/office", claims...).want(200)
+	s.get("/office", "X-Forwarded-For: 192.0.2.1, ::ffff:192.0.2.9").want(403)
+
+	const get = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n"
+	s.raw("PROXY UNKNOWN\r\n" + get).want(400)
+	s.proxy.SetSettings(Settings{ProxyProtocolFrom: ranges("127.0.0.0/8")})
+	for header, client := range proxyHeaders {
+		if client == "" {
+			s.raw(header + get).want(failed)
+		} else {
+			s.raw(header+get).want(200, "Got-X-Forwarded-For: "+client)
+		}
+	}
+}
+
+// proxyHeaders maps PROXY headers to the client's address, or to "" if they are invalid.
+var proxyHeaders = map[string]string{
+	"PROXY TCP4 192.0.2.1 192.0.2.2 1 80\r\n": "192.0.2.1",
+	"PROXY TCP6 2001:db8::1 ::1 1 80\r\n":     "2001:db8::1",
+	"PROXY UNKNOWN\r\n":                       "127.0.0.1",
+	"PROXY TCP4 ::1 ::1 1 80\r\n":             "",
+	"":                                        "",
+
+	proxySignature + "\x21\x11\x00\x0f\xc0\x00\x02\x01addrports\x00\x00": "192.0.2.1",
+	proxySignature + "\x20\x00\x00\x00":                                  "127.0.0.1",
+	proxySignature + "\x21\x21\x00\x01x":                                 "",
+}
+
+func TestCORS(t *testing.T) {
+	s := newSite(t, Config{})
+	s.route(&routing.Rule{Status: 401, Filters: routing.Filters{CORS: &routing.CORS{
+		AllowOrigins: []string{"https://*.b.test:443"}, AllowMethods: []string{"*"}, AllowHeaders: []string{"a", "b"}, AllowCredentials: true, MaxAge: time.Minute,
+	}}})
+	const allow = "Access-Control-Allow-"
+	s.send("OPTIONS /", nil, "Origin: https://x.y.b.test", "Access-Control-Request-Method: PUT").
+		want(204, allow+"Origin: https://x.y.b.test", allow+"Methods: PUT", allow+"Headers: a, b", "Access-Control-Max-Age: 60")
+	s.get("/", "Origin: https://x.b.test").want(401, allow+"Credentials: true", allow+"Methods")
+	for origin := range strings.FieldsSeq("https://b.test http://x.b.test https://x.b.test.c https://c/.b.test https://x.b.test:1 null") {
+		s.get("/", "Origin: "+origin).want(401, allow+"Origin", "Vary: Origin")
+	}
+}
+
+func TestWeights(t *testing.T) {
+	s, backends := newSite(t, Config{}), slices.Concat(to("web"), to("invalid"), to("empty"))
+	backends[0].Weight, backends[1].Invalid, backends[2].Weight = 3, true, 0
+	s.pods("web", echo(""))
+	s.route(&routing.Rule{Backends: backends})
+	counts := map[int]int{}
+	for range 100 {
+		counts[s.get("/").status]++
+	}
+	if counts[200] < 70 || counts[500] < 20 || len(counts) != 2 {
+		t.Errorf("the statuses for weights of 3 to 1 are %v", counts)
+	}
+}
+
+func TestStickySessions(t *testing.T) {
+	s, other := newSite(t, Config{}), newSite(t, Config{})
+	rule := &routing.Rule{Backends: to("web"), Sticky: &routing.Sticky{Name: "id", Lifetime: time.Hour}}
+	s.route(rule)
+	other.route(rule)
+	other.endpoints("web", s.pods("web", echo("one"), echo("two"))...)
+	got := s.get("/").header
+	cookie, attributes, _ := strings.Cut("Cookie: "+got.Get("Set-Cookie"), "; ")
+	equal(t, "attributes", attributes, "Path=/; HttpOnly; Secure")
+	for range 4 {
+		other.get("/", cookie).want(200, "Pod: "+got.Get("Pod"), "Set-Cookie")
+	}
+	equal(t, "new cookies after the session's end", len(s.get("/", cookie[:len(cookie)-1]).header["Set-Cookie"]), 1)
+	s.pods("web", echo("three"))
+	equal(t, "new cookies after the pod's end", len(s.get("/", cookie).want(200, "Pod: three").header["Set-Cookie"]), 1)
+}
+
+func TestCompression(t *testing.T) {
+	s, text := newSite(t, Config{}), strings.Repeat("text ", 20000)
+	s.pods("web", echo(""))
+	s.route(&routing.Rule{Backends: to("web"), Compress: true})
+	post := func(body, accepted string) reply {
+		return s.send("POST /", strings.NewReader(body), "Accept-Encoding: "+accepted)
+	}
+	got := post(text, "br, gzip;q=0.5").want(200, "Content-Encoding: gzip")
+	equal(t, "the text is the same", string(must(io.ReadAll(must(gzip.NewReader(strings.NewReader(got.body)))))) == text, true)
+	post(text, "gzip;q=0").want(200, "Content-Encoding", "Vary: Accept-Encoding")
+	post("short", "gzip").want(200, "Content-Encoding")
+	post("GIF89a"+text, "gzip").want(200, "Content-Encoding")
+}
+
+func TestErrorPages(t *testing.T) {
+	s := newSite(t, Config{})
+	s.route(&routing.Rule{Backends: to("web"), ErrorPages: &routing.ErrorPages{Codes: []int{404, 503}, Backend: to("pages")[0]}})
+	equal(t, "the built-in page", s.get("/<b>").body, "503 Service Unavailable\nThe backend has no ready endpoint.\n")
+	s.pods("pages", echo("pages"))
+	s.get("/x").want(503, "Got-X-Code: 503", "Got-X-Original-URI: /x")
+	s.pods("web", http.NotFound)
+	s.get("/", "Cookie: a=b").want(404, "Pod: pages", "Got-Cookie")
+}

@@ -1,0 +1,65 @@
+package httpproxy
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// newSession returns the endpoint's ID, followed by the session's end if it has one. The value needs no signature,
+// because a client can only choose among the endpoints of the rule.
+func newSession(spec *routing.Sticky, e *endpoint) string {
+	if spec.Lifetime <= 0 {
+		return e.id
+	}
+	return e.id + "." + strconv.FormatInt(time.Now().Add(spec.Lifetime).Unix(), 10)
+}
+
+// findSession returns the backend and the endpoint of the request's session, or nil.
+func findSession(r *request, rule *rule) (*backend, *endpoint) {
+	const maxValues = 8 // browsers send one cookie of a name for each path
+	spec := rule.spec.Sticky
+	if spec == nil {
+		return nil, nil
+	}
+	var values []string
+	if spec.Header {
+		values = r.in.Header.Values(spec.Name)
+	} else {
+		for _, c := range r.in.CookiesNamed(spec.Name) {
+			values = append(values, c.Value)
+		}
+	}
+	for _, value := range values[:min(len(values), maxValues)] {
+		id, until, _ := strings.Cut(value, ".")
+		if end, err := strconv.ParseInt(until, 10, 64); spec.Lifetime > 0 && (err != nil || end < r.start.Unix()) {
+			continue
+		}
+		for _, b := range rule.backends {
+			if e := r.proxy.endpoints.byID(b.spec, id); e != nil {
+				return b, e
+			}
+		}
+	}
+	return nil, nil
+}
+
+func sendSession(r *request, h http.Header) {
+	if spec := r.route.rule.spec.Sticky; !spec.Header {
+		h.Add("Set-Cookie", sessionCookie(spec, r.session, r.origin.scheme == "https").String())
+	} else if !framing(http.CanonicalHeaderKey(spec.Name)) {
+		h.Set(spec.Name, r.session)
+	}
+}
+
+func sessionCookie(spec *routing.Sticky, value string, secure bool) *http.Cookie {
+	modes := map[string]http.SameSite{"Lax": http.SameSiteLaxMode, "Strict": http.SameSiteStrictMode, "None": http.SameSiteNoneMode}
+	return &http.Cookie{
+		Name: spec.Name, Value: value, Path: cmp.Or(spec.Path, "/"), Domain: spec.Domain, MaxAge: int(spec.MaxAge.Seconds()),
+		HttpOnly: true, Secure: secure || spec.Secure, SameSite: modes[spec.SameSite],
+	}
+}

@@ -1,0 +1,97 @@
+package httpproxy
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+)
+
+// tunnelIdleTimeout ends silent WebSockets and TLS streams of rules without a read timeout.
+const tunnelIdleTimeout = time.Hour
+
+// serveStream connects a client of a TLS listener with a backend. stream is c, or TLS on top of c.
+func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
+	l := p.table.Load().port(c.local).listener(c.serverName)
+	if l == nil || l.protocol != c.protocol {
+		return errNoListener
+	}
+	route := l.route(c.serverName, func(*rule) bool { return true })
+	if route == nil || !admits(route.rule.spec, c.peer) {
+		return errNoListener
+	}
+	b, spec := route.rule.pickBackend(), route.rule.spec
+	if b == nil || b.spec.Invalid || spec.Status != 0 {
+		return errInvalidBackend
+	}
+	var tried []*endpoint
+	err := errNoEndpoints
+	for len(tried) < maxTries {
+		e := p.endpoints.pick(b, tried)
+		if e == nil {
+			break
+		}
+		config := b.tls
+		if stream == net.Conn(c) {
+			config = nil // the stream is encrypted already
+		}
+		var conn net.Conn
+		if conn, err = e.connect(p.background, spec.Timeouts.Connect, config); err == nil {
+			tunnel(p.background, tunnelEnd{stream, stream}, tunnelEnd{conn, conn}, spec.Timeouts.Read)
+			return nil
+		}
+		tried = append(tried, e)
+	}
+	p.warn("a site's connection reaches no backend", spec.Source, err)
+	return err
+}
+
+// tunnelEnd is a connection with the reader that may hold its first bytes.
+type tunnelEnd struct {
+	conn   net.Conn
+	reader io.Reader
+}
+
+// tunnel copies in both directions until both have ended, and closes the connections. It returns the bytes sent to the client.
+func tunnel(ctx context.Context, client, backend tunnelEnd, idle time.Duration) (sent int64) {
+	idle = cmp.Or(idle, tunnelIdleTimeout)
+	cut := func() {
+		backend.conn.Close()
+		client.conn.Close()
+	}
+	defer cut()
+	defer context.AfterFunc(ctx, cut)()
+	timer := time.AfterFunc(idle, cut)
+	defer timer.Stop()
+	client.conn.SetDeadline(time.Time{})
+	backend.conn.SetDeadline(time.Time{})
+	relay := func(to, from tunnelEnd) (total int64) {
+		buffer := make([]byte, 2<<10) // most tunnels are idle most of the time
+		for {
+			n, err := from.reader.Read(buffer)
+			if n > 0 {
+				timer.Reset(idle)
+				total += int64(n)
+				_, writeErr := to.conn.Write(buffer[:n])
+				err = cmp.Or(writeErr, err)
+			}
+			if err != nil {
+				if err != io.EOF || httpserver.CloseWrite(to.conn) != nil {
+					cut()
+				}
+				return total
+			}
+			if n == len(buffer) && n < bufferSize {
+				buffer = make([]byte, bufferSize)
+			}
+		}
+	}
+	var upload sync.WaitGroup
+	defer upload.Wait()
+	upload.Go(func() { relay(backend, client) })
+	return relay(client, backend)
+}

@@ -1,0 +1,102 @@
+package gateway
+
+import (
+	"cmp"
+	"fmt"
+	"regexp/syntax"
+	"slices"
+	"strings"
+
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// matchesOf converts the matches of a rule. A rule without matches takes every request.
+func matchesOf(in []v1.HTTPRouteMatch) ([]routing.Match, error) {
+	if len(in) == 0 {
+		return []routing.Match{{Path: "/"}}, nil
+	}
+	out := make([]routing.Match, len(in))
+	for i, spec := range in {
+		m, err := pathMatch(ptr.Deref(spec.Path, v1.HTTPPathMatch{}))
+		m.Method = text(spec.Method)
+		for _, h := range spec.Headers {
+			err = cmp.Or(err, addValue(&m.Headers, text(h.Type), strings.ToLower(string(h.Name)), h.Value))
+		}
+		for _, q := range spec.QueryParams {
+			err = cmp.Or(err, addValue(&m.Query, text(q.Type), string(q.Name), q.Value))
+		}
+		if err != nil {
+			return nil, err
+		}
+		out[i] = m
+	}
+	return out, nil
+}
+
+func pathMatch(in v1.HTTPPathMatch) (m routing.Match, err error) {
+	switch kind, value := ptr.Deref(in.Type, v1.PathMatchPathPrefix), ptr.Deref(in.Value, "/"); kind {
+	case v1.PathMatchPathPrefix:
+		m.Path = value
+	case v1.PathMatchExact:
+		m.PathType, m.Path = routing.PathExact, value
+	case v1.PathMatchRegularExpression:
+		m.PathType = routing.PathRegex
+		m.Path, err = anchored(value)
+	default:
+		err = fmt.Errorf("the type of match %s is not supported", kind)
+	}
+	return m, err
+}
+
+// addValue adds a match of a header or parameter. Only the first match of a name counts.
+func addValue(list *[]routing.ValueMatch, kind, name, value string) (err error) {
+	if slices.ContainsFunc(*list, func(m routing.ValueMatch) bool { return m.Name == name }) {
+		return nil
+	}
+	m := routing.ValueMatch{Name: name, Value: value}
+	switch v1.HeaderMatchType(kind) {
+	case "", v1.HeaderMatchExact:
+	case v1.HeaderMatchRegularExpression:
+		m.Regex = true
+		m.Value, err = anchored(value)
+	default:
+		err = fmt.Errorf("the type of match %s is not supported", kind)
+	}
+	*list = append(*list, m)
+	return err
+}
+
+const openAnchor, closeAnchor = "^(?:", ")$"
+
+// anchored makes a pattern match whole values.
+func anchored(pattern string) (string, error) {
+	whole := openAnchor + pattern + closeAnchor
+	_, alone := syntax.Parse(pattern, syntax.Perl)
+	_, within := syntax.Parse(whole, syntax.Perl)
+	return whole, cmp.Or(alone, within)
+}
+
+// byPrecedence orders rules as the specification does. A stable sort leaves ties to the older route and the earlier rule.
+func byPrecedence(x, y *routing.Rule) int {
+	a, b := &x.Match, &y.Match
+	return cmp.Or(pathRank(a)-pathRank(b), len(b.Path)-len(a.Path), min(len(b.Method), 1)-min(len(a.Method), 1),
+		len(b.Headers)-len(a.Headers), len(b.Query)-len(a.Query))
+}
+
+// pathRank puts patterns between exact paths and prefixes. A gRPC method of any service ranks below every named service.
+func pathRank(m *routing.Match) int {
+	switch {
+	case m.PathType == routing.PathExact:
+		return 0
+	case m.Path == "/":
+		return 4
+	case m.PathType == routing.PathPrefix:
+		return 2
+	case strings.HasPrefix(m.Path, openAnchor+anyService):
+		return 3
+	}
+	return 1
+}

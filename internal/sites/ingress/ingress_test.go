@@ -1,0 +1,108 @@
+package ingress
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+)
+
+// agent/sites tests the routes through real HTTP.
+
+func noCAs(string, string) string { return "" }
+
+func TestProblems(t *testing.T) {
+	for reason, cases := range map[string][]string{
+		"": {"proxy-body-size: 50M", "proxy-buffering: off", "cert-manager.io/cluster-issuer: x", "example.com/author: x", "auth-realm: x",
+			"holt.dev/acme: false", "holt.dev/certificates: {}", "holt.dev/share-hosts: *", "holt.dev/compress: true",
+			"auth-url: https://$host/oauth2/auth", "auth-url: https://login.example.com/?rd=$request_uri", "auth-url: http://check:8080/"},
+		AnnotationIgnored: {"proxy-body-size: m", "proxy-body-size: 99999999999g", "ssl-redirect: maybe", "limit-rps: 1", "enable-modsecurity: false",
+			"holt.dev/compres: true",
+			"auth-cache-key: x", "satisfy: any", "backend-protocol: FCGI", "mirror-target: http://a.other.svc", "holt.dev/request-headers: a b: c",
+			"traefik.ingress.kubernetes.io/router.entrypoints: web", "affinity: cookie; session-cookie-name: my session", "permanent-redirect: /a\nb"},
+		RoutesClosed: {"server-snippet: x", "enable-modsecurity: true", "auth-tls-match-cn: x", "whitelist-source-range: 10.0.0.0/8, office",
+			"whitelist-source-range: ,", "whitelist-source-ranges: 10.0.0.0/8", "auth-type: digest; auth-secret: s", "auth-secret: s", "auth-type: basic",
+			"auth-type: basic; auth-secret: other/s", "auth-url: http://a.other.svc/", "auth-url: http://localhost/", "auth-url: http://[::1]/",
+			"auth-url: http://169.254.0.7/", "auth-url: ftp://a/", "auth-url: https://$http_host/", "auth-url: https://$host/; Prefix *.h/ a",
+			"auth-tls-secret: missing", "proxy-ssl-verify: on", "traefik.ingress.kubernetes.io/router.middlewares: x",
+			"ingress.kubernetes.io/auth-type: basic", "auth-url: http://check/; auth-method: GET POST"},
+	} {
+		for _, c := range cases {
+			in := ingresstest.New("i", strings.Split("Prefix h/ a; "+c, "; ")...)
+			r := new(Translator).Translate([]*networkingv1.Ingress{in}, noCAs)
+			if got := append(r.Problems[in], Problem{})[0]; got.Reason != reason {
+				t.Errorf("%s: %v, want %q", c, got, reason)
+			}
+			for _, l := range append(r.Named, r.HTTP, r.HTTPS) {
+				for _, h := range l.Hosts {
+					if closed := len(h.Rules[0].Backends) == 0; closed != (reason == RoutesClosed) {
+						t.Errorf("%s: closed is %v at port %d", c, closed, l.Port)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestDocumentedAnnotationsAreRead(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/ingress.md")
+	_, section, found := strings.Cut(string(page), "## Annotations")
+	if !found {
+		t.Fatal("no section about annotations", err)
+	}
+	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*)").FindAllStringSubmatch(section, -1) {
+		for _, name := range list(strings.ReplaceAll(row[1], "`", "")) {
+			if s := newSite(ingresstest.New("i", name+": x"), noCAs); len(s.notes.read) == 0 && name != ShareAnnotation {
+				t.Errorf("%s is not read", name)
+			}
+		}
+	}
+}
+
+func TestSecretsStayInTheirNamespace(t *testing.T) {
+	in := ingresstest.New("i", "tls a h", "auth-secret: default/b", "auth-tls-secret: other/c", "proxy-ssl-secret: d")
+	if got := Secrets(in); !slices.Equal(got, []string{"a", "b", "d"}) {
+		t.Error(got)
+	}
+}
+
+func TestOnlyTheHolderOfAHostGetsACertificate(t *testing.T) {
+	older, newer := ingresstest.New("z/i", "Prefix h/ a"), ingresstest.New("a/i", "tls s h g")
+	newer.CreationTimestamp = metav1.Now()
+	if got := TLSOf([]*networkingv1.Ingress{newer, older}); len(got) != 1 || !slices.Equal(got[0].Hosts, []string{"g"}) {
+		t.Errorf("%+v", got)
+	}
+}
+
+// With one cookie for the whole host, the sessions of two Services would overwrite each other.
+func TestEachPathHasItsSessionCookie(t *testing.T) {
+	for line, want := range map[string]string{"class holt": "/api /", "session-cookie-path: /x": "/x /x", "use-regex: true": " "} {
+		in := ingresstest.New("i", "Prefix h/ a", "Prefix h/api/ b", "affinity: cookie", line)
+		rules := new(Translator).Translate([]*networkingv1.Ingress{in}, noCAs).HTTP.Hosts[0].Rules
+		if got := rules[0].Sticky.Path + " " + rules[1].Sticky.Path; got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+func FuzzAnnotation(f *testing.F) {
+	f.Add("proxy-body-size", "1k", "x")
+	f.Add("use-regex", "true", "(")
+	f.Fuzz(func(t *testing.T, name, value, path string) {
+		in := ingresstest.New("i", "ImplementationSpecific h/ a")
+		in.Annotations, in.Spec.Rules[0].HTTP.Paths[0].Path = map[string]string{fullName(name): value}, path
+		for _, h := range new(Translator).Translate([]*networkingv1.Ingress{in}, noCAs).HTTP.Hosts {
+			for _, r := range h.Rules {
+				if a := r.ExternalAuth; a != nil && a.Backend != nil && a.Backend.Endpoints.Namespace != in.Namespace {
+					t.Errorf("it reaches %v", a.Backend.Endpoints)
+				}
+			}
+		}
+	})
+}

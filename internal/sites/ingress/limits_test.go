@@ -1,0 +1,32 @@
+package ingress
+
+import (
+	"fmt"
+	"testing"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+)
+
+func TestAliasesAreBounded(t *testing.T) {
+	names := "server-alias:"
+	for i := range 300 {
+		names += fmt.Sprintf(" a%d.example.com", i)
+	}
+	in := ingresstest.New("web", "Prefix example.com/ web", names)
+	r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil)
+	if len(r.HTTPS.Hosts) != 101 || len(r.Problems[in]) != 1 {
+		t.Errorf("%d hosts, problems %v", len(r.HTTPS.Hosts), r.Problems[in])
+	}
+}
+
+func TestCertificatesOfAHostAreBounded(t *testing.T) {
+	in := ingresstest.New("web", "Prefix example.com/ web")
+	for i := range 1000 {
+		in.Spec.TLS = append(in.Spec.TLS, networkingv1.IngressTLS{SecretName: fmt.Sprint("s", i)})
+	}
+	if r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil); len(r.HTTPS.Hosts[0].Certificates) != 64 || len(r.Problems[in]) != 1 {
+		t.Errorf("%d certificates, problems %v", len(r.HTTPS.Hosts[0].Certificates), r.Problems[in])
+	}
+}

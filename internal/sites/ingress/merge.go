@@ -1,0 +1,146 @@
+package ingress
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// mergedHost is what the sites of one host amount to. It depends on nothing else, and is immutable.
+type mergedHost struct {
+	sites         []*site // sorted by age
+	plain, secure routing.Host
+	named         *routing.Listener // replaces secure
+	problems      []siteProblem
+}
+
+type siteProblem struct {
+	site    *site
+	problem Problem
+}
+
+func (m *mergedHost) problem(s *site, reason, format string, args ...any) {
+	m.problems = append(m.problems, siteProblem{s, Problem{reason, fmt.Sprintf(format, args...)}})
+}
+
+func mergeHost(name string, sites []*site) *mergedHost {
+	m := &mergedHost{sites: sites}
+	host := routing.Host{Name: name, SingleLabel: name != "" && !isExact(name), Certificates: m.certificates(name)}
+	var guard *site // the first site that asks clients for certificates
+	tls := false
+	for _, s := range sites {
+		_, routed := s.paths[name]
+		host.Final = host.Final || routed && name != ""
+		tls = tls || s.tls.lists(name)
+		if guard == nil && routed && s.clientAuth != nil && isExact(name) {
+			guard = s
+		}
+	}
+	paths, canaries := m.mergePaths(name)
+	var passthrough *routing.Rule
+	for _, p := range paths {
+		rule := p.rule
+		switch {
+		case guard != nil && (p.site.passthrough || p.site.clientAuth != nil && *p.site.clientAuth != *guard.clientAuth):
+			m.problem(p.site, RoutesClosed, "%s%s answers 503: use the auth-tls-secret of the Ingress %s, which has the same host",
+				name, p.text, guard.ingress.Name)
+			rule = p.site.closed(rule.Match)
+		case p.site.passthrough && len(rule.Backends) > 0 && (passthrough == nil || p.text == "/"):
+			passthrough = rule
+		}
+		if (tls || p.site.passthrough) && p.site.redirectTLS {
+			rule = redirected(rule)
+		}
+		if c, ok := canaries[p.key()]; ok && len(rule.Backends) > 0 && len(c.rule.Backends) > 0 {
+			host.Rules = append(host.Rules, c.site.canary.split(rule, c.rule.Backends[0].Endpoints)...)
+		} else {
+			host.Rules = append(host.Rules, rule)
+		}
+	}
+	named := routing.Listener{Port: HTTPSPort, Hostname: name}
+	switch {
+	case guard != nil:
+		named.Protocol, named.ClientAuth, named.Hosts = routing.HTTPS, guard.clientAuth, []routing.Host{host}
+		m.named = &named
+		challenges := slices.DeleteFunc(slices.Clone(host.Rules), func(rule *routing.Rule) bool { return !isChallenge(rule) })
+		// The status is for a trusted proxy that claims HTTPS on the plain port.
+		host.Rules = append(challenges, &routing.Rule{Source: guard.template.Source, RedirectToHTTPS: true, Status: http.StatusForbidden})
+	case passthrough != nil:
+		stream := &routing.Rule{Source: passthrough.Source, Backends: []routing.Backend{{Endpoints: passthrough.Backends[0].Endpoints, Weight: 1}}}
+		named.Protocol, named.Hosts = routing.TLSPassthrough, []routing.Host{{Name: name, Rules: []*routing.Rule{stream}}}
+		m.named = &named
+	default:
+		m.secure = host
+	}
+	host.Certificates = nil
+	m.plain = host
+	return m
+}
+
+// pathKey is the same for two paths that conflict.
+type pathKey struct {
+	text  string
+	exact bool
+}
+
+func (p path) key() pathKey { return pathKey{p.text, p.rule.Match.PathType == routing.PathExact} }
+
+// rank is highest for an exact path, and then higher for the longer path. A default backend has no text and comes last.
+func (p path) rank() int {
+	if p.key().exact {
+		return 1 << 30 // also beats a regular expression with a longer text
+	}
+	return len(p.text)
+}
+
+// mergePaths returns a host's paths in the order of precedence, and the canaries of these paths.
+func (m *mergedHost) mergePaths(host string) (paths []path, canaries map[pathKey]path) {
+	taken := map[pathKey]*site{}
+	var trials []path
+	for _, s := range m.sites {
+		for _, p := range s.paths[host] {
+			switch first := taken[p.key()]; {
+			case s.canary != nil:
+				trials = append(trials, p)
+			case first == nil:
+				taken[p.key()], paths = s, append(paths, p)
+			case first != s:
+				m.problem(s, PathNotServed, "%s%s is served by the older Ingress %s/%s: remove the path from one of the two",
+					host, p.text, first.ingress.Namespace, first.ingress.Name)
+			}
+		}
+	}
+	for _, p := range trials {
+		if main := taken[p.key()]; main == nil || main.ingress.Namespace != p.site.ingress.Namespace || canaries[p.key()].site != nil {
+			m.problem(p.site, PathNotServed, "the canary of %s%s needs an Ingress of this namespace with the same path and no other canary", host, p.text)
+			continue
+		}
+		if canaries == nil {
+			canaries = map[pathKey]path{}
+		}
+		canaries[p.key()] = p
+	}
+	if s := fallbackOf(host, m.sites); s != nil {
+		paths = append(paths, path{rule: s.fallback, site: s})
+	}
+	slices.SortStableFunc(paths, func(a, b path) int { return cmp.Compare(b.rank(), a.rank()) })
+	return paths, canaries
+}
+
+// fallbackOf returns the site whose default backend gets a host's other requests, or nil. For unknown hosts, an Ingress
+// without rules comes first.
+func fallbackOf(host string, sites []*site) (found *site) {
+	for _, s := range sites {
+		switch _, routed := s.paths[host]; {
+		case s.fallback == nil, s.canary != nil:
+		case len(s.paths) == 0 && (host == "" || found == nil):
+			return s
+		case found == nil && (routed || host == ""):
+			found = s
+		}
+	}
+	return found
+}

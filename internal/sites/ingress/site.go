@@ -1,0 +1,160 @@
+package ingress
+
+import (
+	"fmt"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// site is the translation of one Ingress, without regard to other Ingresses.
+type site struct {
+	ingress *networkingv1.Ingress
+	notes   annotations
+	tls     tlsEntries
+	// template and backend hold what the annotations say about every rule and every backend.
+	template routing.Rule
+	backend  routing.Backend
+
+	regex, redirectTLS, passthrough bool
+	rewrite, appRoot                string
+	clientAuth                      *routing.ClientAuth
+	canary                          *canary
+	exactHosts                      bool // its access rules hold only for hosts without a wildcard
+
+	paths    map[string][]path // by host; a host may have no paths
+	fallback *routing.Rule     // of the default backend
+	claims   []*Claim
+	cas      map[string]string // what it has read, by the Secret's name
+}
+
+// path is a rule with the path that the Ingress gave it.
+type path struct {
+	text string
+	rule *routing.Rule
+	site *site
+}
+
+func newSite(in *networkingv1.Ingress, cas CAs) *site {
+	s := &site{ingress: in, claims: appendClaims(nil, in), tls: indexTLS(in), notes: annotations{values: in.Annotations}, paths: map[string][]path{},
+		template: routing.Rule{Source: routing.Source{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name}}}
+	s.readTraffic()
+	s.readBackend(cas)
+	s.readAccess(cas)
+	s.canary = readCanary(&s.notes)
+	s.notes.reportUnread()
+	if b := in.Spec.DefaultBackend; b != nil {
+		s.fallback = s.rule(routing.Match{}, *b)
+	}
+	for _, rule := range in.Spec.Rules {
+		s.addRule(rule)
+	}
+	for alias, host := range aliases(in) {
+		s.paths[alias] = s.paths[host]
+	}
+	for from, to := range wwwRedirects(in) {
+		s.paths[from] = []path{s.redirect(routing.Match{Path: "/"}, &routing.Redirect{Status: http.StatusPermanentRedirect, Hostname: to})}
+	}
+	return s
+}
+
+// outdated reports whether the trusted certificates have changed since the translation.
+func (s *site) outdated(cas CAs) bool {
+	for secret, read := range s.cas {
+		if cas(s.ingress.Namespace, secret) != read {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *site) addRule(rule networkingv1.IngressRule) {
+	paths, seen := s.paths[rule.Host]
+	if s.appRoot != "" && !seen {
+		paths = append(paths, s.redirect(routing.Match{PathType: routing.PathExact, Path: "/"},
+			&routing.Redirect{URL: routing.Template(s.appRoot)}))
+	}
+	for _, p := range ptr.Deref(rule.HTTP, networkingv1.HTTPIngressRuleValue{}).Paths {
+		next := s.path(p)
+		if s.redirectTLS && s.tls.lists(rule.Host) {
+			next.rule = redirected(next.rule)
+		}
+		paths = append(paths, next)
+	}
+	s.paths[rule.Host] = paths
+}
+
+func (s *site) redirect(m routing.Match, to *routing.Redirect) path {
+	return path{m.Path, &routing.Rule{Source: s.template.Source, Match: m, Filters: routing.Filters{Redirect: to}}, s}
+}
+
+func (s *site) path(p networkingv1.HTTPIngressPath) path {
+	text := "/" + strings.TrimPrefix(p.Path, "/")
+	// As in ingress-nginx, a target that equals the path rewrites nothing.
+	rewrites := s.rewrite != "" && s.rewrite != text
+	m := routing.Match{PathType: routing.PathStringPrefix, Path: text}
+	switch kind := ptr.Deref(p.PathType, ""); {
+	case kind == networkingv1.PathTypeExact:
+		m.PathType = routing.PathExact
+	case s.regex || rewrites:
+		m = routing.Match{PathType: routing.PathRegex, Path: "(?i)^(?:" + text + ")"}
+		if _, err := regexp.Compile(m.Path); err != nil {
+			// Without a rule, the requests would reach a shorter path that may be less protected.
+			literal := text[:strings.IndexAny(text+"(", `\.+*?()|[]{}^$`)]
+			s.problem("the paths below %s answer 503: write %q in the syntax of RE2 (%v)", literal, text, err)
+			return path{text, s.closed(routing.Match{PathType: routing.PathStringPrefix, Path: literal}), s}
+		}
+	case kind == networkingv1.PathTypePrefix:
+		text = "/" + strings.Trim(text, "/")
+		m = routing.Match{PathType: routing.PathPrefix, Path: text}
+	}
+	rule := s.rule(m, p.Backend)
+	if rewrites {
+		rule.Filters.RewritePath = &routing.PathRewrite{Type: routing.ReplaceTemplate, Value: s.rewrite}
+	}
+	return path{text, rule, s}
+}
+
+func (s *site) rule(m routing.Match, to networkingv1.IngressBackend) *routing.Rule {
+	if to.Service == nil {
+		s.problem("a backend that is a resource answers 503: name a Service")
+	}
+	if to.Service == nil || s.notes.closed {
+		return s.closed(m)
+	}
+	rule, backend := s.template, s.backend
+	backend.Endpoints = routing.EndpointsKey{Namespace: s.ingress.Namespace, Service: to.Service.Name, Port: to.Service.Port.Name}
+	if backend.Endpoints.Port == "" {
+		backend.Endpoints.Port = strconv.Itoa(int(to.Service.Port.Number))
+	}
+	rule.Match, rule.Backends, rule.Sticky = m, []routing.Backend{backend}, stickyFor(rule.Sticky, m)
+	return &rule
+}
+
+func (s *site) closed(m routing.Match) *routing.Rule {
+	return &routing.Rule{Source: s.template.Source, Match: m, Status: http.StatusServiceUnavailable}
+}
+
+func (s *site) problem(format string, args ...any) {
+	s.notes.problems = append(s.notes.problems, Problem{PathNotServed, fmt.Sprintf(format, args...)})
+}
+
+// redirected returns the rule with a redirect to HTTPS. The challenges of cert-manager stay on HTTP.
+func redirected(rule *routing.Rule) *routing.Rule {
+	if rule.RedirectToHTTPS || isChallenge(rule) {
+		return rule
+	}
+	next := *rule
+	next.RedirectToHTTPS = true
+	return &next
+}
+
+func isChallenge(rule *routing.Rule) bool {
+	return strings.HasPrefix(rule.Match.Path, "/.well-known/acme-challenge/")
+}

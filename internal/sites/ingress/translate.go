@@ -1,0 +1,172 @@
+package ingress
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// UsersKey is the key of the htpasswd file in a Secret.
+const UsersKey = "auth"
+
+// CAs returns CAsOf a Secret.
+type CAs func(namespace, secret string) string
+
+// CAsOf returns the trusted certificates of a Secret, which may be nil. A Secret with a revocation list gives no
+// certificates, because the list would not be checked.
+func CAsOf(s *corev1.Secret) string {
+	if s == nil || len(s.Data["ca.crl"]) > 0 {
+		return ""
+	}
+	return string(s.Data["ca.crt"])
+}
+
+// Secrets returns the names of the Secrets in its namespace that an Ingress needs.
+func Secrets(in *networkingv1.Ingress) []string {
+	var names []string
+	for _, entry := range in.Spec.TLS {
+		names = append(names, entry.SecretName)
+	}
+	for _, annotation := range []string{nginxPrefix + "auth-secret", nginxPrefix + "auth-tls-secret", nginxPrefix + "proxy-ssl-secret"} {
+		names = append(names, secretName(in, in.Annotations[annotation]))
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+}
+
+// Check returns the first problems that an Ingress has by itself.
+func Check(in *networkingv1.Ingress, cas CAs) []Problem {
+	const limit = 20
+	problems := newSite(in, cas).notes.problems
+	return problems[:min(len(problems), limit)]
+}
+
+// Rules returns the rules that an Ingress has by itself.
+func Rules(in *networkingv1.Ingress, cas CAs) (rules []*routing.Rule) {
+	s := newSite(in, cas)
+	for _, host := range slices.Sorted(maps.Keys(s.paths)) {
+		for _, p := range s.paths[host] {
+			rules = append(rules, p.rule)
+		}
+	}
+	if s.fallback != nil {
+		rules = append(rules, s.fallback)
+	}
+	return rules
+}
+
+// Result is what all Ingresses amount to.
+type Result struct {
+	// HTTP and HTTPS serve most hosts. Named serves the hosts that need a TLS handshake of their own.
+	HTTP, HTTPS routing.Listener
+	Named       []routing.Listener
+	Problems    map[*networkingv1.Ingress][]Problem
+}
+
+func (r *Result) report(s *site, problems ...Problem) {
+	if len(problems) > 0 {
+		r.Problems[s.ingress] = append(r.Problems[s.ingress], problems...)
+	}
+}
+
+func (r *Result) add(m *mergedHost) {
+	if r.HTTP.Hosts = append(r.HTTP.Hosts, m.plain); m.named != nil {
+		r.Named = append(r.Named, *m.named)
+	} else {
+		r.HTTPS.Hosts = append(r.HTTPS.Hosts, m.secure)
+	}
+	for _, p := range m.problems {
+		r.report(p.site, p.problem)
+	}
+}
+
+// Translator translates again only the Ingresses whose pointer is new, and merges again only their hosts. The other
+// hosts keep their rules' pointers. The zero value is ready, and one goroutine uses it.
+type Translator struct {
+	sites []*site // sorted by age
+	hosts map[string]*hostState
+}
+
+type hostState struct {
+	name   string
+	sites  []*site // of the current translation
+	merged *mergedHost
+}
+
+// Translate merges the Ingresses, all of which are Holt's. In every conflict the older Ingress wins.
+func (t *Translator) Translate(all []*networkingv1.Ingress, cas CAs, others ...Claim) *Result {
+	t.updateSites(all, cas)
+	r := &Result{Problems: map[*networkingv1.Ingress][]Problem{}}
+	hosts := t.assignHosts(r, others)
+	r.HTTP = routing.Listener{Port: HTTPPort, Protocol: routing.HTTP, Hosts: make([]routing.Host, 0, len(hosts))}
+	r.HTTPS = routing.Listener{Port: HTTPSPort, Protocol: routing.HTTPS, Hosts: make([]routing.Host, 0, len(hosts))}
+	if len(t.hosts) > len(hosts) {
+		maps.DeleteFunc(t.hosts, func(_ string, h *hostState) bool { return len(h.sites) == 0 })
+	}
+	for _, h := range hosts {
+		if h.merged == nil || !slices.Equal(h.merged.sites, h.sites) {
+			h.merged = mergeHost(h.name, slices.Clone(h.sites))
+		}
+		r.add(h.merged)
+		clear(h.sites)
+		h.sites = h.sites[:0]
+	}
+	return r
+}
+
+func (t *Translator) updateSites(all []*networkingv1.Ingress, cas CAs) {
+	missing := make(map[*networkingv1.Ingress]bool, len(all))
+	for _, in := range all {
+		missing[in] = true
+	}
+	t.sites = slices.DeleteFunc(t.sites, func(s *site) bool { return !missing[s.ingress] || s.outdated(cas) })
+	for _, s := range t.sites {
+		delete(missing, s.ingress)
+	}
+	for _, in := range slices.SortedFunc(maps.Keys(missing), compareAge) {
+		at, _ := slices.BinarySearchFunc(t.sites, in, func(s *site, in *networkingv1.Ingress) int { return compareAge(s.ingress, in) })
+		t.sites = slices.Insert(t.sites, at, newSite(in, cas))
+	}
+}
+
+// assignHosts gives each host the sites that may use it. It returns the hosts in the order of their oldest sites.
+func (t *Translator) assignHosts(r *Result, others []Claim) []*hostState {
+	if t.hosts == nil {
+		t.hosts = map[string]*hostState{}
+	}
+	hosts := make([]*hostState, 0, len(t.sites))
+	assign := func(name string, s *site) {
+		h := t.hosts[name]
+		if h == nil {
+			h = &hostState{name: name}
+			t.hosts[name] = h
+		}
+		if h.sites = append(h.sites, s); len(h.sites) == 1 {
+			hosts = append(hosts, h)
+		}
+	}
+	wishes := make([]*Claim, 0, len(t.sites))
+	for _, s := range t.sites {
+		wishes = append(wishes, s.claims...)
+	}
+	claims := settle(wishes, others)
+	for _, s := range t.sites {
+		r.report(s, s.notes.problems...)
+		if _, hostless := s.paths[""]; hostless || s.fallback != nil && (!s.exactHosts || len(s.paths) == 0) {
+			assign("", s)
+		}
+		for _, c := range s.claims {
+			if first := claims.Conflict(c.Namespace, c.Host); first != nil {
+				r.report(s, Problem{HostTaken, fmt.Sprintf("the host %s is not served, because it belongs to the older %s: "+
+					"choose another host, or give that object the annotation %s=%s", c.Host, first, ShareAnnotation, c.Namespace)})
+			} else {
+				assign(c.Host, s)
+			}
+		}
+	}
+	return hosts
+}

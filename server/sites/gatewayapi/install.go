@@ -1,0 +1,69 @@
+package gatewayapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"time"
+
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/wait"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sites/gateway"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// Install creates the missing definitions and the class through the API, and prints a line for each object.
+func Install(ctx context.Context, c *client.Client, out io.Writer) error {
+	all, err := definitions()
+	if err != nil {
+		return err
+	}
+	for _, d := range all {
+		if err := report(out, "customresourcedefinition/"+d.Name, createDefinition(ctx, c, d)); err != nil {
+			return err
+		}
+	}
+	classes := schema.GroupVersion(v1.GroupVersion).WithResource("gatewayclasses")
+	_ = wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
+		err = c.Create(ctx, classes, class())
+		return !apierrors.IsNotFound(err), nil // the definition may not be established yet
+	})
+	return report(out, "gatewayclass/"+gateway.ClassName, err)
+}
+
+func createDefinition(ctx context.Context, c *client.Client, stored *apiextensionsv1.CustomResourceDefinition) error {
+	d, err := kinds.WholeDefinition(stored)
+	if err != nil {
+		return err
+	}
+	resource := apiextensionsv1.SchemeGroupVersion.WithResource("customresourcedefinitions")
+	if err := c.Create(ctx, resource, d); err != nil {
+		return err
+	}
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"managedFields": managedFields()}})
+	if err != nil {
+		return err
+	}
+	return c.Patch(ctx, resource, "", d.Name, "", types.MergePatchType, patch, d)
+}
+
+func report(out io.Writer, name string, err error) error {
+	result := "created"
+	switch {
+	case apierrors.IsAlreadyExists(err):
+		result = "exists, unchanged"
+	case apierrors.IsNotFound(err):
+		return fmt.Errorf("create %s: %w; upgrade all servers first", name, err)
+	case err != nil:
+		return fmt.Errorf("create %s: %w", name, err)
+	}
+	_, err = fmt.Fprintln(out, name, result)
+	return err
+}

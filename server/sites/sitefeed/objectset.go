@@ -1,0 +1,146 @@
+package sitefeed
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sites/feed"
+)
+
+type digest = [sha256.Size]byte
+
+// objectSet is a set of encoded objects. The zero value is empty.
+type objectSet struct {
+	entries map[fsm.Key]*entry
+	digest  digest
+	// changes are the lines that lead here from the set whose digest is previous.
+	changes  [][]byte
+	previous digest
+}
+
+type entry struct {
+	line []byte
+	sum  digest
+	// stored is the last object that gave this line. It is the only field that changes, and only Run uses it.
+	stored *fsm.Object
+}
+
+// next returns the set of the keys' objects, which is s if no line has changed.
+func (s *objectSet) next(v fsm.View, keys []fsm.Key, changed func(resource string) bool, log *slog.Logger) *objectSet {
+	next := &objectSet{entries: make(map[fsm.Key]*entry, len(keys))}
+	sums := make([][]byte, 0, len(keys))
+	remaining := 0 // keys of s
+	for _, k := range keys {
+		old := s.entries[k]
+		e := old
+		if next.entries[k] != nil {
+			continue
+		}
+		if changed(k.Resource) || e == nil {
+			o, ok := v.Get(k)
+			if !ok || withheld(o.Value) {
+				continue
+			}
+			var err error
+			if e, err = entryOf(o, e); err != nil {
+				log.Error("an object of a site could not be encoded", "key", k.String(), "error", err)
+				continue
+			}
+		}
+		next.entries[k] = e
+		sums = append(sums, e.sum[:])
+		if old != nil {
+			remaining++
+		}
+		if e != old {
+			next.changes = append(next.changes, e.line)
+		}
+	}
+	if remaining < len(s.entries) { // only removals need a comparison of both sets
+		next.changes = next.diff(s)
+	}
+	if len(next.changes) == 0 {
+		return s
+	}
+	slices.SortFunc(sums, bytes.Compare)
+	next.previous, next.digest = s.digest, sha256.Sum256(slices.Concat(sums...))
+	return next
+}
+
+// since returns the lines that turn old into s.
+func (s *objectSet) since(old *objectSet) [][]byte {
+	switch {
+	case old == s:
+		return nil
+	case s.changes != nil && old.digest == s.previous:
+		return s.changes
+	}
+	return s.diff(old)
+}
+
+func (s *objectSet) diff(old *objectSet) [][]byte {
+	var lines [][]byte
+	for k, e := range s.entries {
+		if old.entries[k] != e {
+			lines = append(lines, e.line)
+		}
+	}
+	for k := range old.entries {
+		if s.entries[k] == nil {
+			lines = append(lines, encodeLine(feed.Line{Resource: k.Resource, Namespace: k.Namespace, Name: k.Name}))
+		}
+	}
+	return lines
+}
+
+// entryOf encodes an object. It returns old, which may be nil, if that has the same line.
+func entryOf(o *fsm.Object, old *entry) (*entry, error) {
+	if old != nil && old.stored == o {
+		return old, nil
+	}
+	raw, err := json.Marshal(trimmed(o.Value))
+	if err != nil {
+		return nil, err
+	}
+	line := encodeLine(feed.Line{Resource: o.Resource, Namespace: o.Namespace, Name: o.Name, Object: raw})
+	if old != nil && bytes.Equal(old.line, line) {
+		old.stored = o
+		return old, nil
+	}
+	return &entry{line: line, sum: sha256.Sum256(line), stored: o}, nil
+}
+
+// withheld reports whether the object is a credential of the cluster itself. No site may name these.
+func withheld(obj fsm.Value) bool {
+	s, ok := obj.(*corev1.Secret)
+	return ok && (strings.HasPrefix(string(s.Type), "holt.dev/") || s.Type == corev1.SecretTypeServiceAccountToken ||
+		s.Type == corev1.SecretTypeBootstrapToken || s.Namespace == metav1.NamespaceSystem && strings.HasPrefix(s.Name, "holt-"))
+}
+
+// trimmed returns a copy without the parts that agents do not read.
+func trimmed(stored fsm.Value) fsm.Value {
+	obj := stored.DeepCopyObject().(fsm.Value)
+	obj.SetManagedFields(nil)
+	annotations := maps.Clone(obj.GetAnnotations())
+	delete(annotations, corev1.LastAppliedConfigAnnotation)
+	obj.SetAnnotations(annotations)
+	if in, ok := obj.(*networkingv1.Ingress); ok { // a node that leaves changes the status of every Ingress
+		in.Status, in.ResourceVersion = networkingv1.IngressStatus{}, ""
+	}
+	return obj
+}
+
+func encodeLine(l feed.Line) []byte {
+	line, _ := json.Marshal(l) // its object is the result of json.Marshal
+	return append(line, '\n')
+}
