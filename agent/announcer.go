@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/announcer"
-	"github.com/holt-project/holt/internal/servicefeed"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/upgrade"
 )
 

@@ -19,11 +19,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/recorder"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/localvolume"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // The resources that an agent uses.

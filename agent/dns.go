@@ -8,9 +8,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/dnssettings"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // dnsSettingsWait is short, because older servers never give the settings.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/proxy/sctp"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // startProxy needs the node's network and its DNS server.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // Until it has both lists, an agent that was started again does not know what Services there are.

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/drill"
-	"github.com/holt-project/holt/internal/s3"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/s3"
 )
 
 func newSnapshotDrill() *cobra.Command {

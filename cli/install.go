@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/holt-project/holt/agent/shim/binary"
-	"github.com/holt-project/holt/internal/install"
-	"github.com/holt-project/holt/internal/kubectl"
+	"github.com/holt-project/holt/cli/install"
+	"github.com/holt-project/holt/cli/kubectl"
 	"github.com/holt-project/holt/internal/pki"
 )
 

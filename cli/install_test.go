@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
 
-	"github.com/holt-project/holt/internal/install"
+	"github.com/holt-project/holt/cli/install"
 )
 
 func TestInstallTakesTheFlagsOfServerAndAgent(t *testing.T) {

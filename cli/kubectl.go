@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/kubectl"
+	"github.com/holt-project/holt/cli/kubectl"
 )
 
 // kubectlVerbs are the commands of kubectl that are also commands of holt.

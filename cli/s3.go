@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/s3"
+	"github.com/holt-project/holt/server/backup/s3"
 )
 
 // s3Flags adds the flags that say how to reach an S3 store.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/s3"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/s3"
 )
 
 func newServerRestore() *cobra.Command {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/s3"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/s3"
 )
 
 func newSnapshot() *cobra.Command {

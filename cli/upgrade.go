@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/cli/rollout"
 	"github.com/holt-project/holt/internal/upgrade"
-	"github.com/holt-project/holt/internal/upgrade/rollout"
 	"github.com/holt-project/holt/server"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/s3/s3test"
+	"github.com/holt-project/holt/server/backup/s3/s3test"
 )
 
 func TestBackupInS3AndDrill(t *testing.T) {

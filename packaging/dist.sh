@@ -43,7 +43,7 @@ build() (
 	packed=kubectl.$(sha256sum <"$dir/kubectl" | cut -c-16).zst
 	zstd -q -f -12 --single-thread -o "$dir/kubectl.zst" "$dir/kubectl"
 	# The overlay embeds both programs without a change to the checkout.
-	printf '{"Replace": {"agent/shim/binary/holt-shim": "%s", "internal/kubectl/%s": "%s"}}' \
+	printf '{"Replace": {"agent/shim/binary/holt-shim": "%s", "cli/kubectl/%s": "%s"}}' \
 		"$dir/holt-shim" "$packed" "$dir/kubectl.zst" >"$dir/overlay.json"
 	go build -overlay "$dir/overlay.json" -ldflags "-s -w -X github.com/holt-project/holt/cli.version=$VERSION" -o "$dir/holt" .
 	"$work/tools" -version "$VERSION" -arch "$arch" -programs "$dir" -out "$out" -goroot "$(go env GOROOT)" \

@@ -14,10 +14,10 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/s3"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
+	"github.com/holt-project/holt/server/backup/s3"
 	"github.com/holt-project/holt/server/keyring"
 )
 

@@ -19,9 +19,9 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/s3/s3test"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/s3/s3test"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/overview"
 )

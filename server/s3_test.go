@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/s3/s3test"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/s3/s3test"
 	"github.com/holt-project/holt/server/overview"
 )
 

@@ -13,10 +13,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/internal/neighbor"
 	"github.com/holt-project/holt/internal/patience"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const (

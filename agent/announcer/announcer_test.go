@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // entry returns a load balancer with a ready endpoint on node a and an unready one on node b.

@@ -12,9 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // candidates describes the nodes that may hold an address.

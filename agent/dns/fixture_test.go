@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/servicefeed"
+	"github.com/holt-project/holt/agent/servicefeed"
 )
 
 func ptr[T any](v T) *T { return &v }

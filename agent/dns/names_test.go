@@ -12,8 +12,8 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/holt-project/holt/agent/dns"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dnssettings"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // expect asks "TYPE name" and compares the records' data, or the error code. @ stands for the namespace shop.

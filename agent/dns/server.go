@@ -11,8 +11,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dnssettings"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const (

@@ -16,9 +16,9 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/holt-project/holt/agent/dns"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/nstest"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/nstest"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const echoPort = 7

@@ -20,10 +20,10 @@ import (
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/nstest"
 	"github.com/holt-project/holt/internal/podpeer"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 var (

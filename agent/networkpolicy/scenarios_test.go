@@ -15,8 +15,8 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/networkpolicy"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/podpeer"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // connects checks TCP in both families.

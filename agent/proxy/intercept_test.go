@@ -15,8 +15,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/nstest"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 const dnsAddr = "10.43.0.53:53"

@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/servicefeed"
 )
 
 // apiService leads to the cluster's servers.

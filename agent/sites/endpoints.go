@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/servicefeed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
 )

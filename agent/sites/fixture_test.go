@@ -22,8 +22,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/servicefeed"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )

@@ -14,10 +14,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/fdstore"
 	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/servicefeed"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
 )

@@ -14,9 +14,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/servicefeed"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"

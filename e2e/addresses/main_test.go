@@ -16,9 +16,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/announcer"
+	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/servicefeed"
 	"github.com/holt-project/holt/server/virtualip"
 )
 

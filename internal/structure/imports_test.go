@@ -19,11 +19,15 @@ type direction struct {
 // agentSiblings lists which package of the agent may know which other, for the types that travel between them; the
 // behaviour comes through an interface that the importing package declares. agent.go wires.
 var agentSiblings = map[string][]string{
-	"agent/eviction": {"agent/pods"},                                // what pods request, and how it is told why one ends
-	"agent/pods":     {"agent/shim", "agent/image", "agent/volume"}, // what to run, what is in the image, where it is mounted
-	"agent/shutdown": {"agent/pods"},                                // as eviction
-	"agent/stats":    {"agent/shim"},                                // its package cgroup reads what groups take
-	"agent/streams":  {"agent/shim"},                                // exec and attach end at the shim
+	"agent/announcer": {"agent/servicefeed"},                         // the Services and EndpointSlices, which the node watches once
+	"agent/dns":       {"agent/servicefeed"},                         // as announcer
+	"agent/proxy":     {"agent/servicefeed"},                         // as announcer
+	"agent/sites":     {"agent/servicefeed"},                         // as announcer
+	"agent/eviction":  {"agent/pods"},                                // what pods request, and how it is told why one ends
+	"agent/pods":      {"agent/shim", "agent/image", "agent/volume"}, // what to run, what is in the image, where it is mounted
+	"agent/shutdown":  {"agent/pods"},                                // as eviction
+	"agent/stats":     {"agent/shim"},                                // its package cgroup reads what groups take
+	"agent/streams":   {"agent/shim"},                                // exec and attach end at the shim
 }
 
 var importRules = []rule{

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/holt-project/holt/internal/s3"
+	"github.com/holt-project/holt/server/backup/s3"
 )
 
 // SaveTo is Save for a target that is a path or an s3:// address.

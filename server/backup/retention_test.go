@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holt-project/holt/internal/s3/s3test"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/s3/s3test"
 )
 
 // folderWith returns a folder with empty files.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/s3"
+	"github.com/holt-project/holt/server/backup/s3"
 )
 
 // Uploader copies the files of a Schedule to an S3 store, and removes the oldest there. The schedule never waits for it.

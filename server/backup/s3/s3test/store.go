@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/holt-project/holt/internal/s3"
+	"github.com/holt-project/holt/server/backup/s3"
 )
 
 // Store has the bucket "bucket", for the access key "id" with the secret "secret".

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/holt-project/holt/internal/s3"
-	"github.com/holt-project/holt/internal/s3/s3test"
+	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/server/backup/s3/s3test"
 )
 
 func must(t *testing.T, err error) {

@@ -5,7 +5,7 @@ import (
 	"time"
 	_ "time/tzdata" // the test must not hang on the machine's zones
 
-	"github.com/holt-project/holt/internal/cron"
+	"github.com/holt-project/holt/server/cron"
 )
 
 func TestParse(t *testing.T) {
