@@ -77,7 +77,7 @@ help:
 	@echo "conformance-gateway  the Gateway API's tests; FOCUS='regexp' selects some, CHANNEL=experimental adds retries"
 	@echo 'fuzz              each fuzz test for FUZZTIME ($(FUZZTIME))'
 	@echo 'simulate          clusters in virtual time for HOURS ($(HOURS)) of it, or for FOR=10m, from SEED on'
-	@echo 'simulate-bugs     the same with each bug of internal/seededbugs, which it has to find'
+	@echo 'simulate-bugs     the same with each bug of internal/testkit/seededbugs, which it has to find'
 	@echo 'vagrant-validate  check the Vagrantfile, where Vagrant is installed'
 	@echo 'clean             remove what was built'
 

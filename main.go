@@ -4,7 +4,7 @@ import (
 	"os"
 
 	"github.com/holt-project/holt/cli"
-	_ "github.com/holt-project/holt/internal/memory/firstgc"
+	_ "github.com/holt-project/holt/internal/linux/memory/firstgc"
 )
 
 func main() { os.Exit(cli.Main(os.Args[1:])) }

@@ -25,13 +25,13 @@ import (
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/internal/client"
+	fencing "github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/fdstore"
-	fencing "github.com/holt-project/holt/internal/fence"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/internal/kernel"
-	"github.com/holt-project/holt/internal/localvolume"
+	"github.com/holt-project/holt/internal/linux/fdstore"
+	"github.com/holt-project/holt/internal/linux/kernel"
 	"github.com/holt-project/holt/internal/pki"
 )
 

@@ -22,7 +22,7 @@ import (
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/localvolume"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/pki"
 )
 

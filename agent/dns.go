@@ -10,7 +10,7 @@ import (
 
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/dnssettings"
+	"github.com/holt-project/holt/internal/contract/dnssettings"
 )
 
 // dnsSettingsWait is short, because older servers never give the settings.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/holt-project/holt/agent/fence"
 	"github.com/holt-project/holt/agent/node"
-	fencing "github.com/holt-project/holt/internal/fence"
+	fencing "github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/pki"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/fdstore"
+	"github.com/holt-project/holt/internal/linux/fdstore"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 )
 

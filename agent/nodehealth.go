@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/shutdown"
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/agent/stats"
-	"github.com/holt-project/holt/internal/slowness"
+	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
 // allocatable is what pods may take of the node's capacity: what is reserved, and what has to stay free, is taken off.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/memory"
+	"github.com/holt-project/holt/internal/linux/memory"
 )
 
 // newSites needs the agent's network and pods.

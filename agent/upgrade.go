@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/agent/fence"
 	"github.com/holt-project/holt/internal/client"
-	fencing "github.com/holt-project/holt/internal/fence"
+	fencing "github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/upgrade"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/server"
 )
 

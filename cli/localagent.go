@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/fdstore"
+	"github.com/holt-project/holt/internal/linux/fdstore"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server"
 )

@@ -17,7 +17,7 @@ import (
 
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/internal/netdump"
+	"github.com/holt-project/holt/internal/linux/netdump"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/upgrade"
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/nstest"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // certifiedFolder returns the data folder of an agent that had the address.

@@ -21,8 +21,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/acmetest"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit/acmetest"
 	"github.com/holt-project/holt/server/overview"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/ociarchive"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 // The operator and its webhooks know version 2, so each request to this path needs a conversion.

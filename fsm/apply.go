@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 // Apply carries out the command in data, which stands at index in the log, and returns one Result for each op, or for

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/memory"
+	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/overview"
 )

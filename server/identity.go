@@ -10,9 +10,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/keyring"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/fence"
+	"github.com/holt-project/holt/internal/contract/fence"
 )
 
 // The node's agent has no gossip, and talks to a follower only.

@@ -19,9 +19,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/memory"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/backup"

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/holt-project/holt/fsm"
-	lb "github.com/holt-project/holt/internal/loadbalancer"
+	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/ingress"

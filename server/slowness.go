@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/slowness"
+	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/overview"
 )

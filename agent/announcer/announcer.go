@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/neighbor"
-	"github.com/holt-project/holt/internal/patience"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor/patience"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/loadbalancer"
 )
 
 // candidates describes the nodes that may hold an address.

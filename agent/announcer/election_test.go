@@ -9,8 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/holt-project/holt/internal/neighbor"
-	"github.com/holt-project/holt/internal/neighbor/neighbortest"
+	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor/neighbortest"
 )
 
 func TestElection(t *testing.T) {

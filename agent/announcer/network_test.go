@@ -14,8 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/neighbor"
-	"github.com/holt-project/holt/internal/neighbor/neighbortest"
+	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor/neighbortest"
 )
 
 // tick is the slowest tick.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holt-project/holt/internal/neighbor/neighbortest"
+	"github.com/holt-project/holt/internal/linux/neighbor/neighbortest"
 )
 
 // stallTwelveTimes stalls whichever node holds the address, and returns the last holder.

@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor"
 )
 
 // route returns the link by which the node would reach the address, and the node's own address there.

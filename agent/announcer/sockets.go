@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor"
 )
 
 // received is a message with the link that it came by.

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor"
 )
 
 // forgetAfter is the time without a frame after which a machine must be asked by ARP.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/holt-project/holt/internal/dnssettings"
+	"github.com/holt-project/holt/internal/contract/dnssettings"
 )
 
 // mostAliases bounds a chain of CNAME records.

@@ -13,7 +13,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/holt-project/holt/internal/dnssettings"
+	"github.com/holt-project/holt/internal/contract/dnssettings"
 )
 
 const (

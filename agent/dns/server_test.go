@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/dns"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 const (

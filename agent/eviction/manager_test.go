@@ -15,7 +15,7 @@ import (
 
 	"github.com/holt-project/holt/agent/eviction"
 	"github.com/holt-project/holt/agent/pods/status"
-	"github.com/holt-project/holt/internal/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
 const gib = 1 << 30

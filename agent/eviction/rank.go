@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/pods/oci"
-	"github.com/holt-project/holt/internal/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
 // Rank orders pods for eviction as Kubernetes documents it. Pods above their request come first, then lower priorities,

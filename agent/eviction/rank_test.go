@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/agent/eviction"
-	"github.com/holt-project/holt/internal/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
 // taker is a pod that requests and takes so many MiB of memory and of the disk.

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/fence"
-	rules "github.com/holt-project/holt/internal/fence"
+	rules "github.com/holt-project/holt/internal/contract/fence"
 )
 
 // witnessDelay is how long a witness takes for its yes.

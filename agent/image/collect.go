@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/failpoint"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
 // Prune removes every image that no mount uses, and the layers that only those had, and tells how many bytes that

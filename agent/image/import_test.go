@@ -16,7 +16,7 @@ import (
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/holt-project/holt/agent/image"
-	"github.com/holt-project/holt/internal/ociarchive"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 func small(t *testing.T, name, body string) fixture {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/image"
-	"github.com/holt-project/holt/internal/failpoint"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
 // victimSpec is the environment variable by which the test's program becomes a process that is killed at work.

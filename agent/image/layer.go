@@ -14,7 +14,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"github.com/holt-project/holt/internal/failpoint"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
 // layerInfo is the content of a layer's layer.json.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/network/wireguard"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // encrypt gives a node a key, and returns the node as its peers see it.

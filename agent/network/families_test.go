@@ -15,8 +15,8 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/nstest"
-	"github.com/holt-project/holt/internal/rawip"
+	"github.com/holt-project/holt/internal/linux/rawip"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // families names a node's families in their order: "4", "6", "46" or "64".

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/firewall"
+	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
 // firewalls keeps the machine's other firewalls open for the pods' packets of one family. Only Run calls check.

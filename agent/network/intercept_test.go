@@ -18,8 +18,8 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/nstest"
-	"github.com/holt-project/holt/internal/rawip"
+	"github.com/holt-project/holt/internal/linux/rawip"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // intercepting is a node whose listener answers with the address that was dialled. A program of the node listens on

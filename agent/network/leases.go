@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // ErrNoAddress says that the node's pod subnet has no free address.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/firewall"
+	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
 // Network is a node's part of the pod network. Make it with Setup.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 var (

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 const echoPort = 7

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/agent/network"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // A power cut can leave the record of addresses empty. Only attached pods make that an error.

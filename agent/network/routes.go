@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/netdump"
+	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
 const (

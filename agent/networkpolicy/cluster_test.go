@@ -21,9 +21,9 @@ import (
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/nstest"
-	"github.com/holt-project/holt/internal/podpeer"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 var (

@@ -10,8 +10,8 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/podpeer"
 )
 
 // LocalPod is a pod that has a link on this node.

@@ -7,8 +7,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/podpeer"
 )
 
 // endpoint is a pod, cluster DNS, or the addresses of one family of a node.

@@ -13,7 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/podpeer"
+	"github.com/holt-project/holt/internal/contract/podpeer"
 )
 
 var policiesGVR = networkingv1.SchemeGroupVersion.WithResource("networkpolicies")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 func TestSecondaryAddressComesFromTheSameLink(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/node"
-	"github.com/holt-project/holt/internal/slowness"
+	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
 func TestSlowCPUIsWrittenOnlyWhenItChanges(t *testing.T) {

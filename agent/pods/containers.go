@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/crilog"
 	"github.com/holt-project/holt/agent/shim/protocol"
-	"github.com/holt-project/holt/internal/failpoint"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
 // starter starts and restarts the containers of a pod.

@@ -31,7 +31,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/ociarchive"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 const testImage = "holt.local/inside:1"

@@ -19,7 +19,7 @@ import (
 
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/pods"
-	"github.com/holt-project/holt/internal/failpoint"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
 // agentFile names the environment variable by which the test's program becomes an agent that is to be killed.

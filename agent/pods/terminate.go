@@ -15,7 +15,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
-	"github.com/holt-project/holt/internal/failpoint"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
 // This file has the whole end of a pod, in the order in which it happens.

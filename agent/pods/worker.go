@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/failpoint"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
 // forever is the pause of a step that waits for an event alone.

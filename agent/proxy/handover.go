@@ -8,7 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/fdstore"
+	"github.com/holt-project/holt/internal/linux/fdstore"
 )
 
 // handoverFormat must rise if an older proxy would misread a Handover. Added fields need no new format.

@@ -16,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/proxy"
-	"github.com/holt-project/holt/internal/fdstore"
+	"github.com/holt-project/holt/internal/linux/fdstore"
 )
 
 // succeed starts the next proxy with the sockets of the earlier proxy. The next proxy knows no Service yet.

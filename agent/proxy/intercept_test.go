@@ -16,7 +16,7 @@ import (
 
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 const dnsAddr = "10.43.0.53:53"

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/rawip"
+	"github.com/holt-project/holt/internal/linux/rawip"
 )
 
 // listen starts the TCP loops and the UDP relays. It removes the sockets that it uses from h.

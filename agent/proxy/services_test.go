@@ -15,8 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/proxy"
-	"github.com/holt-project/holt/internal/loadbalancer"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 const balancerIP, balancerAddr = "203.0.113.7", "203.0.113.7:80"

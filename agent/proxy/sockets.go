@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/rawip"
+	"github.com/holt-project/holt/internal/linux/rawip"
 )
 
 // listenAddrs are the addresses of the listeners. The kernel chooses the ports.

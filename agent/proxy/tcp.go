@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/rawip"
+	"github.com/holt-project/holt/internal/linux/rawip"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/proxy"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 func dialUDP(t *testing.T, from *nstest.NS, addr string) net.Conn {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites/httpproxy"
-	"github.com/holt-project/holt/internal/fdstore"
-	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/linux/fdstore"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
 )

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
 // ofImage are labels of cAdvisor that dashboards select by: image is empty for what is no container there.

@@ -1,6 +1,6 @@
 // Package stats measures the resource usage of the node and its pods, and serves it.
 //
-//	GET /stats/summary      the summary that servers gather, see internal/nodestats
+//	GET /stats/summary      the summary that servers gather, see internal/contract/nodestats
 //	GET /metrics/resource   the same for Prometheus, under the kubelet's names
 //	GET /metrics/cadvisor   the containers alone, under cAdvisor's names and labels
 //

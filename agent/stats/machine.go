@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
 // tick is the unit of /proc/stat: USER_HZ, which is 100 on every architecture that Linux runs on today.

@@ -20,7 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/localvolume"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
 func localAt(path string) *corev1.PersistentVolume {

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/datadir"
-	"github.com/holt-project/holt/internal/localvolume"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // Folders are the persistent volumes that are folders of this node. It may be used by any goroutine.

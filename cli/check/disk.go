@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/cli/machine"
-	"github.com/holt-project/holt/internal/slowness"
+	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
 const (

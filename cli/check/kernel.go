@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holt-project/holt/internal/kernel"
+	"github.com/holt-project/holt/internal/linux/kernel"
 )
 
 const releaseFile = "/proc/sys/kernel/osrelease"

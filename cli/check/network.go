@@ -11,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/firewall"
+	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
 // ranges returns the ranges of the cluster that the agent has joined, or else the ranges of the server's settings.

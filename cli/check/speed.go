@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holt-project/holt/internal/slowness"
+	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
 // The percentages from which a CPU counts as slow.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // Record lists the installed paths, one a line, in the order of their creation. Folders end with a slash.

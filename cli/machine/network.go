@@ -10,7 +10,7 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/network/wireguard"
-	"github.com/holt-project/holt/internal/netdump"
+	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
 // What marks the agent's routes, rules and links. See agent/network.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/localvolume"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
 var (

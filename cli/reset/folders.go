@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/cli/machine"
-	"github.com/holt-project/holt/internal/datadir"
-	"github.com/holt-project/holt/internal/kernel"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/kernel"
 	"github.com/holt-project/holt/internal/pki"
 )
 

@@ -9,7 +9,7 @@ import (
 	"os"
 
 	"github.com/holt-project/holt/cli/machine"
-	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/internal/nstest"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // The cluster does not answer, as when somebody resets a server in order to restore it.

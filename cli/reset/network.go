@@ -14,8 +14,8 @@ import (
 
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/cli/machine"
-	"github.com/holt-project/holt/internal/firewall"
-	"github.com/holt-project/holt/internal/kernel"
+	"github.com/holt-project/holt/internal/linux/firewall"
+	"github.com/holt-project/holt/internal/linux/kernel"
 )
 
 // virtualIPLifetime is the most seconds that a virtual IP is valid. An address that lasts longer is the machine's own.

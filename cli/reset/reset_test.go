@@ -12,10 +12,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holt-project/holt/cli/machine"
-	"github.com/holt-project/holt/internal/datadir"
-	"github.com/holt-project/holt/internal/kernel"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/kernel"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 func must(t *testing.T, err error) {

@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/fence"
+	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/upgrade"
 )

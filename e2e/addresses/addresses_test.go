@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor"
 )
 
 func TestOneHolderAndLittleARP(t *testing.T) {

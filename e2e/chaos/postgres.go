@@ -15,7 +15,7 @@ import (
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/holt-project/holt/e2e/debianimage"
-	"github.com/holt-project/holt/internal/ociarchive"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 // postgresImage describes an image of the PostgreSQL that Debian has installed on this machine.

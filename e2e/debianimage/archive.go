@@ -12,7 +12,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/holt-project/holt/internal/ociarchive"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 // Refresh writes an archive, unless it was written from the same spec and the same source files.

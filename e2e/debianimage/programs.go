@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/holt-project/holt/internal/ociarchive"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 // libraryFolders are where Debian's loader looks, for 64-bit machines.

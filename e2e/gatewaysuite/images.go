@@ -8,7 +8,7 @@ import (
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/holt-project/holt/internal/ociarchive"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 // images are the names in the suite's manifests. The echo server also stands in for CoreDNS: its pod has to be ready,

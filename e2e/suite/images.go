@@ -12,7 +12,7 @@ import (
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/holt-project/holt/e2e/debianimage"
-	"github.com/holt-project/holt/internal/ociarchive"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 // recipe says what one of the suite's images is made of.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/e2e/debianimage"
-	"github.com/holt-project/holt/internal/ociarchive"
+	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 // environment is that of all images.

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/netdump"
+	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
 // Inventory is what exists on the machine of all kinds of things that clusters make. It holds only what stays

@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"os"
 
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // adminKubeconfig is the administrator's: the cluster's own file, and the user's copy.

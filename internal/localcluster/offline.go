@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/firewall"
+	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
 // dropLeaving drops what the machine would forward from the bridge to another link.

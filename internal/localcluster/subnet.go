@@ -8,7 +8,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/holt-project/holt/internal/netdump"
+	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
 // pickSubnet returns the first /24 of the pool that overlaps no address and no route of the machine and no

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // cleanupTimeout bounds the removal of a cluster that did not become ready, after its caller's context has ended.

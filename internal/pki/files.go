@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // identityFile holds a whole identity in a folder: the key, its certificate, and the authority's certificate. It is one

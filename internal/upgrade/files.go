@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/datadir"
-	"github.com/holt-project/holt/internal/fdstore"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/fdstore"
 	"github.com/holt-project/holt/internal/upgrade"
 )
 

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/datadir"
-	"github.com/holt-project/holt/internal/fdstore"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/fdstore"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 const describeTimeout = 30 * time.Second

@@ -11,7 +11,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/podpeer"
+	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/impersonation"
 )

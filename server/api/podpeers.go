@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/podpeer"
+	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/server/storage"
 )
 

@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/localvolume"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
 // ownVolume lets a node follow the volumes that are its folders, say what has become of them (admission checks what), and

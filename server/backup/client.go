@@ -13,8 +13,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // Client is the client of a Handler.

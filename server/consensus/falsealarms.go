@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 // silenceMeter finds false alarms. It measures for how long this server, as the leader, is out of touch with a majority.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/holt-project/holt/internal/datadir"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // identityFile is the file in a data folder that says whose it is.

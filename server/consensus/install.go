@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 // install has raft install the leader's snapshot, puts the log in order behind it, and then lets the leader know. Raft

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/consensus"
 )
 

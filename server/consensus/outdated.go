@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 // have tells whether everything in the snapshot is applied here already. A message that was held up on its way can

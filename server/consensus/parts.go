@@ -3,7 +3,7 @@ package consensus
 import (
 	"github.com/hashicorp/raft"
 
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 // sendInParts sends the entries of args in messages of at most limit bytes. A larger entry travels alone. Each part is

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/slowness"
+	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
 // Server is one running server of the Raft group. What its methods do is in the parts that it holds.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 // transport stands between raft and the library's network transport, and corrects what goes in. See DESIGN.md.

@@ -6,7 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/nodeselector"
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 )
 

@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/holt-project/holt/internal/datadir"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // File is the name of the ring file in a server's data folder, unless it is kept elsewhere.

@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/nodeselector"
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
 // checkCordon is about nodes that take no pods.

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/nodeselector"
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
 // mostSelections bounds how many selectors of nodes are remembered with what they select.

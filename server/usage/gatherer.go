@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor"
 )
 
 const (

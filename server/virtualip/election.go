@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/holt-project/holt/internal/neighbor"
-	"github.com/holt-project/holt/internal/patience"
+	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor/patience"
 )
 
 const (

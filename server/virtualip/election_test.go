@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holt-project/holt/internal/neighbor"
-	"github.com/holt-project/holt/internal/neighbor/neighbortest"
+	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor/neighbortest"
 )
 
 // peer is a server in a simulated network.

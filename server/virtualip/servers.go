@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/holt-project/holt/internal/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor"
 )
 
 // servers has the MAC of each other server, or the zero MAC while it is unknown.

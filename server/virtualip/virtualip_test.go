@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/neighbor"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 func TestAddressesThatCannotWork(t *testing.T) {

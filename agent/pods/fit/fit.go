@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/agent/pods/status"
-	"github.com/holt-project/holt/internal/nodeselector"
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
 // Rejection says why a node does not run a pod.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/firewall"
+	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
 const is, isNot = expr.CmpOpEq, expr.CmpOpNeq

@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/agent/proxy/sctp"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/nstest"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 const backendPort = 5000

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/sites/httpproxy"
-	"github.com/holt-project/holt/internal/memory"
+	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 

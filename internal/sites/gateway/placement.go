@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/holt-project/holt/internal/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
 )
 
 // sharedCondition records whether the leader has put a Gateway on the nodes' addresses.

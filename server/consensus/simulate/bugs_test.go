@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 var (
-	bug   = flag.String("simulate.bug", "", "the bug that this process has; see internal/seededbugs")
+	bug   = flag.String("simulate.bug", "", "the bug that this process has; see internal/testkit/seededbugs")
 	only  = flag.String("simulate.bugs", "", "the bugs to look for, with commas between; empty stands for all")
 	limit = flag.Float64("simulate.within", 40, "how many simulated hours may pass until a bug is found")
 )
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestSeededBugs makes each mistake of internal/seededbugs, and fails if the simulator does not notice. The processes of
+// TestSeededBugs makes each mistake of internal/testkit/seededbugs, and fails if the simulator does not notice. The processes of
 // TestSimulate, which have none, are the other half of the proof.
 func TestSeededBugs(t *testing.T) {
 	if *stride > 0 {

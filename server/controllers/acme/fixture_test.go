@@ -24,9 +24,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/acmetest"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/testkit/acmetest"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/sites/acmestate"

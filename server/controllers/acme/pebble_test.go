@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/acmetest"
+	"github.com/holt-project/holt/internal/testkit/acmetest"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 )
 

@@ -13,8 +13,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/dualstack"
-	lb "github.com/holt-project/holt/internal/loadbalancer"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 	"github.com/holt-project/holt/server/kinds"
 )

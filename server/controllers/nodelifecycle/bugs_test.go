@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 // Each mistake in the rules of fencing lets a pod run twice in some partition or storm.

@@ -4,6 +4,6 @@
 // taint ends. Evictions for a node's health are held back during and after an outage; outage.go has these rules.
 // Package podgc deletes the pods of nodes that no longer exist.
 //
-// A pod of a StatefulSet must not run twice. A fenced pod stays until its lost node must have ended it (internal/fence).
+// A pod of a StatefulSet must not run twice. A fenced pod stays until its lost node must have ended it (internal/contract/fence).
 // A pod that could not be replaced is marked as unfenced, and stays until its node confirms its end (server/failover).
 package nodelifecycle

@@ -7,8 +7,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/fence"
-	"github.com/holt-project/holt/internal/seededbugs"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
 const (

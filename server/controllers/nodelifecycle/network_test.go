@@ -16,7 +16,7 @@ import (
 
 	agent "github.com/holt-project/holt/agent/fence"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/fence"
+	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"

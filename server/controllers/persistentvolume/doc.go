@@ -9,7 +9,7 @@
 // two claims never get one volume.
 //
 // A WaitForFirstConsumer claim waits until the scheduler reserves a volume or selects a node
-// (volume.kubernetes.io/selected-node). The agent's part is in internal/localvolume.
+// (volume.kubernetes.io/selected-node). The agent's part is in internal/contract/localvolume.
 //
 // The controller holds no state.
 package persistentvolume

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/fence"
+	"github.com/holt-project/holt/internal/contract/fence"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/podgc"
 	"github.com/holt-project/holt/server/controllers/podutil"

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/nodeselector"
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
 // All lists the volumes.

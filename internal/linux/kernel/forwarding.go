@@ -1,0 +1,60 @@
+package kernel
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+// ForwardingFile is the record of SaveForwarding in an agent's run folder.
+const ForwardingFile = "forwarding.json"
+
+// forwardingSysctls returns the settings that an agent may raise, in the order in which to restore them.
+func forwardingSysctls() []string {
+	files := []string{"/proc/sys/net/ipv4/ip_forward", "/proc/sys/net/ipv6/conf/all/forwarding"}
+	for _, pattern := range []string{"/proc/sys/net/ipv[46]/conf/*/forwarding", "/proc/sys/net/ipv6/conf/*/accept_ra"} {
+		ofLinks, _ := filepath.Glob(pattern) // the patterns are well-formed
+		files = append(files, ofLinks...)
+	}
+	return files
+}
+
+// SaveForwarding records the forwarding settings of the calling thread's network namespace, unless runDir has a record.
+func SaveForwarding(runDir string) error {
+	record := filepath.Join(runDir, ForwardingFile)
+	if _, err := os.Stat(record); err == nil {
+		return nil
+	}
+	values := map[string]string{}
+	for _, file := range forwardingSysctls() {
+		if value, err := os.ReadFile(file); err == nil {
+			values[file] = string(value)
+		}
+	}
+	data, err := json.Marshal(values)
+	if err = errors.Join(err, os.MkdirAll(runDir, 0o700)); err != nil {
+		return err
+	}
+	return datadir.Put(record, data)
+}
+
+// RestoreForwarding sets what SaveForwarding has recorded. Without a whole record it does nothing.
+func RestoreForwarding(runDir string) error {
+	var values map[string]string
+	if data, err := os.ReadFile(filepath.Join(runDir, ForwardingFile)); err != nil || json.Unmarshal(data, &values) != nil {
+		return nil
+	}
+	for _, file := range forwardingSysctls() {
+		if now, err := os.ReadFile(file); err != nil || values[file] == "" || values[file] == string(now) {
+			continue
+		}
+		if err := os.WriteFile(file, []byte(values[file]), 0o644); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package memory_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holt-project/holt/internal/linux/memory"
+)
+
+func TestMemoryIsReturnedWhenQuiet(t *testing.T) {
+	for name, c := range map[string]struct {
+		perSecond, live, held uint64
+		want                  bool
+		percent               int
+	}{
+		"quiet, much held":        {100 << 10, 60 << 20, 120 << 20, true, 100},
+		"quiet, little held":      {100 << 10, 60 << 20, 70 << 20, false, 100},
+		"small, little held":      {0, 4 << 20, 9 << 20, false, 100},
+		"starting":                {0, 4 << 20, 9 << 20, true, 100},
+		"at work":                 {50 << 20, 60 << 20, 120 << 20, false, 100},
+		"a large heap, some work": {10 << 20, 700 << 20, 1400 << 20, true, 57},
+		"quiet, a small heap":     {0, 4 << 20, 20 << 20, true, 100},
+		"quiet, a quarter held":   {0, 400 << 20, 480 << 20, false, 76},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				u := memory.Usage{Live: c.live, Held: c.held}
+				returned, percent := 0, 100
+				trimmer := memory.Trimmer{
+					Starting: name == "starting",
+					Read:     func() memory.Usage { u.Allocated += c.perSecond; return u },
+					Return:   func() { returned++; u.Held = u.Live },
+					Spare:    func(p int) { percent = p },
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				trimmer.Run(ctx)
+				if (returned == 1) != c.want || returned > 1 || percent != c.percent {
+					t.Errorf("returned %d times, collected at %d %%", returned, percent)
+				}
+			})
+		})
+	}
+}
+
+func TestHeadroomEndsWithTheLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u, start := memory.Usage{Live: 8 << 20, Held: 40 << 20}, time.Now()
+		var percents []int
+		trimmer := memory.Trimmer{Headroom: 32 << 20, Return: func() { u.Held = u.Live }, Spare: func(p int) { percents = append(percents, p) }}
+		trimmer.Read = func() memory.Usage {
+			if time.Since(start) < 10*time.Second {
+				u.Allocated += 50 << 20
+			}
+			return u
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if trimmer.Run(ctx); !slices.Equal(percents, []int{400, 100}) || u.Held != u.Live {
+			t.Errorf("collected at %v %%, and holds %d bytes", percents, u.Held)
+		}
+	})
+}
+
+// TestOwnHeap reads real figures.
+func TestOwnHeap(t *testing.T) {
+	trimmer := memory.New()
+	trimmer.Return()
+	if u := trimmer.Read(); u.Allocated == 0 || u.Live == 0 || u.Held < u.Live/2 {
+		t.Errorf("%+v", u)
+	}
+}

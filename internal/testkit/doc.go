@@ -1,0 +1,4 @@
+// Package testkit holds the tools of tests: namespaces, images, an ACME server, and the rules of the whole tree.
+//
+// Product code imports only failpoint and seededbugs. Both do nothing without their build tag.
+package testkit
