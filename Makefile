@@ -121,7 +121,7 @@ KUBERNETES_VERSION = $(foreach pair,gitVersion=$(KUBERNETES) gitMajor=$(word 1,$
 NUMBERS = $(subst ., ,$(KUBERNETES:v%=%))
 
 kubectl:
-	cd e2e/kubectl && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o ../../bin/kubectl .
+	cd packaging/kubectl && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(CURDIR)/bin/kubectl .
 
 CROSS_amd64 := gcc-x86-64-linux-gnu libc6-dev-amd64-cross
 CROSS_arm64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross
@@ -132,10 +132,10 @@ dist: build-packages
 	VERSION='$(VERSION)' SHIM_TAGS='$(SHIM_TAGS)' KUBECTL_LDFLAGS='-s -w$(KUBERNETES_VERSION)' packaging/dist.sh $(ARCHES)
 
 helm:
-	cd e2e/helm && go build -ldflags '-s -w' -o ../../bin/helm helm.sh/helm/v4/cmd/helm
+	cd e2e/programs/helm && go build -ldflags '-s -w' -o $(CURDIR)/bin/helm helm.sh/helm/v4/cmd/helm
 
 operator:
-	cd e2e/operator && go build -ldflags '-s -w' -o ../../bin/operator .
+	cd e2e/programs/operator && go build -ldflags '-s -w' -o $(CURDIR)/bin/operator .
 
 # The releases that the upgrade tests start from, each built from the repository's history by its own Makefile.
 RELEASED := c7fcd8f 5369ff2
@@ -156,7 +156,7 @@ $(RELEASED:%=bin/holt-%): bin/holt-%:
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
 peers:
-	cd e2e/peers && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o ../../bin/peers/ ./apiserver ./etcd ./scheduler ./controllermanager
+	cd e2e/programs/peers && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(CURDIR)/bin/peers/ ./apiserver ./etcd ./scheduler ./controllermanager
 
 run: build images kubectl
 	@if ! bin/holt hosts >/dev/null 2>&1; then \
@@ -198,7 +198,7 @@ lint: shim
 	[ -z "$$unformatted" ] || { printf 'not formatted; run gofmt -w on:\n%s\n' "$$unformatted" >&2; exit 1; }
 	go vet $(PURE)
 	$(SHIM_ENV) go vet -tags '$(SHIM_TAGS)' ./agent/shim/...
-	cd e2e/kubectl && go vet .
+	cd packaging/kubectl && go vet .
 	go -C packaging/tools vet .
 	go tool staticcheck $(PURE)
 	staticcheck=$$(go tool -n staticcheck); cd packaging/tools && "$$staticcheck" .
@@ -245,7 +245,7 @@ bench: build released images kubectl
 
 .PHONY: coredns bench-dns
 coredns:
-	nice -n 5 go -C e2e/coredns build -ldflags '-s -w' -o $(CURDIR)/bin/coredns ./kubernetes
+	nice -n 5 go -C e2e/programs/coredns build -ldflags '-s -w' -o $(CURDIR)/bin/coredns ./kubernetes
 
 bench-dns: build images kubectl coredns
 	$(call install,dnsperf)
@@ -289,11 +289,11 @@ chaos-short:
 # Kubernetes' own tests, the programs of their images and the files that these serve. Kept until it is deleted by hand.
 suite:
 	$(call install,$(SUITE_PACKAGES))
-	@[ -x $(SUITE)/coredns ] || nice -n 5 go -C e2e/coredns build -ldflags '-s -w' -o $(SUITE)/coredns .
-	@[ -x $(SUITE)/ginkgo ] || nice -n 5 go -C e2e/conformance build -ldflags '-s -w' -o $(SUITE)/ginkgo github.com/onsi/ginkgo/v2/ginkgo
+	@[ -x $(SUITE)/coredns ] || nice -n 5 go -C e2e/programs/coredns build -ldflags '-s -w' -o $(SUITE)/coredns .
+	@[ -x $(SUITE)/ginkgo ] || nice -n 5 go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w' -o $(SUITE)/ginkgo github.com/onsi/ginkgo/v2/ginkgo
 	@[ ! -x $(SUITE)/e2e.test ] || exit 0; \
 	mkdir -p $(SUITE)/sources; \
-	cd e2e/conformance; \
+	cd e2e/conformance/kubernetes/suite; \
 	images=k8s.io/kubernetes/test/images; \
 	nice -n 5 go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(SUITE)/ $$images/agnhost $$images/nonewprivs $$images/regression-issue-74839; \
 	(cd "$$(go list -m -f '{{.Dir}}' k8s.io/kubernetes)/test/images" && cp --parents {kitten,nautilus}/html/* agnhost/porter/localhost.* $(SUITE)/sources); \
@@ -302,24 +302,24 @@ suite:
 # The programs of the suite's tests of other API servers. make test does not build them.
 .PHONY: suite-aggregator
 suite-aggregator:
-	@[ -x $(SUITE)/etcd ] || nice -n 5 go -C e2e/peers build -ldflags '-s -w' -o $(SUITE)/etcd ./etcd
-	@[ -x $(SUITE)/sample-apiserver ] || nice -n 5 go -C e2e/conformance build -ldflags '-s -w$(KUBERNETES_VERSION)' \
+	@[ -x $(SUITE)/etcd ] || nice -n 5 go -C e2e/programs/peers build -ldflags '-s -w' -o $(SUITE)/etcd ./etcd
+	@[ -x $(SUITE)/sample-apiserver ] || nice -n 5 go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w$(KUBERNETES_VERSION)' \
 		-o $(SUITE)/sample-apiserver k8s.io/sample-apiserver
 
-conformance: build images kubectl test-packages suite $(if $(filter e2e/suite/quick.txt,$(LIST)),,suite-aggregator)
-	go run ./e2e/suite -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL)) \
-		$(if $(filter e2e/suite/services.txt,$(LIST)),-like-cloud)
+conformance: build images kubectl test-packages suite $(if $(filter e2e/conformance/kubernetes/run/quick.txt,$(LIST)),,suite-aggregator)
+	go run ./e2e/conformance/kubernetes/run -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL)) \
+		$(if $(filter e2e/conformance/kubernetes/run/services.txt,$(LIST)),-like-cloud)
 
 # A few quick ones, on a machine that has built the suite for make conformance.
 conformance-quick:
-	@if [ -x $(SUITE)/e2e.test ]; then $(MAKE) conformance FOCUS= LIST=e2e/suite/quick.txt; fi
+	@if [ -x $(SUITE)/e2e.test ]; then $(MAKE) conformance FOCUS= LIST=e2e/conformance/kubernetes/run/quick.txt; fi
 
 # CHANNEL applies the official definitions of that channel over the built-in ones.
 .PHONY: conformance-gateway
 conformance-gateway: build images kubectl test-packages
-	go -C e2e/gateway test -c -vet=off -ldflags '-s -w' -o ../../bin/gateway/conformance.test .
-	go -C e2e/gateway build -ldflags '-s -w' -o ../../bin/gateway/ tool
-	go run ./e2e/gatewaysuite -version '$(VERSION)' -focus '$(FOCUS)' \
+	go -C e2e/conformance/gateway/suite test -c -vet=off -ldflags '-s -w' -o $(CURDIR)/bin/gateway/conformance.test .
+	go -C e2e/conformance/gateway/suite build -ldflags '-s -w' -o $(CURDIR)/bin/gateway/ tool
+	go run ./e2e/conformance/gateway/run -version '$(VERSION)' -focus '$(FOCUS)' \
 		$(if $(CHANNEL),-definitions "$$(go list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)/config/crd/$(CHANNEL)")
 
 # go fuzzes one test at a time.

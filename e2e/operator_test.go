@@ -24,7 +24,7 @@ import (
 // The operator and its webhooks know version 2, so each request to this path needs a conversion.
 const greetingsV1 = "/apis/example.com/v1/namespaces/default/greetings/"
 
-// TestOperator runs e2e/operator, and cuts the power of the leading server and of the leading replica's node.
+// TestOperator runs e2e/programs/operator, and cuts the power of the leading server and of the leading replica's node.
 func TestOperator(t *testing.T) {
 	with := programs
 	with.Images = operatorImage(t)

@@ -39,7 +39,7 @@ build() (
 	fi
 	# The build ID of a program with cgo would depend on the compiler's folders.
 	CGO_ENABLED=1 go build -tags "$SHIM_TAGS" -ldflags '-s -w -buildid= -extldflags -static' -o "$dir/holt-shim" ./agent/shim
-	go -C e2e/kubectl build -ldflags "$KUBECTL_LDFLAGS" -o "$dir/kubectl" .
+	go -C packaging/kubectl build -ldflags "$KUBECTL_LDFLAGS" -o "$dir/kubectl" .
 	packed=kubectl.$(sha256sum <"$dir/kubectl" | cut -c-16).zst
 	zstd -q -f -12 --single-thread -o "$dir/kubectl.zst" "$dir/kubectl"
 	# The overlay embeds both programs without a change to the checkout.

@@ -120,10 +120,10 @@ var importRules = []rule{
 			return out
 		},
 		sample: map[string]string{
-			"go.mod":                "module " + modulePath + "\n\nrequire (\n\tk8s.io/apiserver v0.37.2 // indirect\n\tk8s.io/kubernetes v1.37.2\n)\n",
-			"server/api/api.go":     importing("k8s.io/apiserver/pkg/server", "k8s.io/apiserver/pkg/cel"),
-			"e2e/suite/go.mod":      "module x\n",
-			"e2e/suite/conforms.go": importing("k8s.io/kubernetes/test/e2e"),
+			"go.mod":                                     "module " + modulePath + "\n\nrequire (\n\tk8s.io/apiserver v0.37.2 // indirect\n\tk8s.io/kubernetes v1.37.2\n)\n",
+			"server/api/api.go":                          importing("k8s.io/apiserver/pkg/server", "k8s.io/apiserver/pkg/cel"),
+			"e2e/conformance/kubernetes/run/go.mod":      "module x\n",
+			"e2e/conformance/kubernetes/run/conforms.go": importing("k8s.io/kubernetes/test/e2e"),
 		},
 		want: []string{"go.mod: requires k8s.io/kubernetes", "server/api/api.go:3: imports k8s.io/apiserver/pkg/server"},
 	},

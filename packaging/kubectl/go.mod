@@ -1,4 +1,4 @@
-module github.com/holt-project/holt/e2e/kubectl
+module github.com/holt-project/holt/packaging/kubectl
 
 go 1.26.6
 

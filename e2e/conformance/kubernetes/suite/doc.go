@@ -3,5 +3,5 @@
 //
 // It is a Go module of its own, so these dependencies neither reach the holt binary nor move Holt's versions.
 // k8s.io/kubernetes takes some modules from its own tree; go.mod replaces them by their published versions.
-// The package has no code. `make suite` builds the programs into a folder outside the repository, and e2e/suite runs them.
+// The package has no code. `make suite` builds the programs into a folder outside the repository, and e2e/conformance/kubernetes/run runs them.
 package conformance

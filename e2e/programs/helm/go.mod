@@ -1,4 +1,4 @@
-module github.com/holt-project/holt/e2e/helm
+module github.com/holt-project/holt/e2e/programs/helm
 
 go 1.26.6
 
