@@ -83,7 +83,7 @@ func applyTemplate(t *testing.T, c *harness.Cluster, name string, value func(str
 	}))
 }
 
-// TestMachineCommands runs the commands of docs/machine-commands.md, and takes a cluster apart machine by machine.
+// TestMachineCommands runs the commands of docs/operate/troubleshooting.md, and takes a cluster apart machine by machine.
 func TestMachineCommands(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1, Combined: true})
 	one, two, three := hostShell{t, c.Servers()[0]}, hostShell{t, c.Servers()[1]}, hostShell{t, c.Servers()[2]}

@@ -10,10 +10,10 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 )
 
-// TestOperations types the commands of docs/operations.md, and causes the day's events between its sections.
+// TestOperations types the commands of docs/start/high-availability.md, and causes the day's events between its sections.
 func TestOperations(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 3, Combined: true})
-	page := openPage(t, c, "operations.md")
+	page := openPage(t, c, "start/high-availability.md")
 	awaitSite := func(machines int) {
 		t.Helper()
 		for _, h := range c.Servers()[:machines] {

@@ -77,7 +77,7 @@ func installOperator(t *testing.T, c *harness.Cluster) {
 	must(t, err)
 	pair, err := ca.Issue(pki.Subject{User: "greeter", DNS: []string{"greeter.default.svc"}}, time.Now())
 	must(t, err)
-	template, err := os.ReadFile("operator/install.yaml")
+	template, err := os.ReadFile("programs/operator/install.yaml")
 	must(t, err)
 	values := map[string][]byte{"CA": ca.CertPEM, "CERT": pair.CertPEM, "KEY": pair.KeyPEM}
 	manifest := os.Expand(string(template), func(name string) string { return base64.StdEncoding.EncodeToString(values[name]) })

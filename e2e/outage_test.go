@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 )
 
-// TestOutagesEvictNothing has real outages of the table in docs/outages.md.
+// TestOutagesEvictNothing has real outages of the table in docs/operate/outages.md.
 func TestOutagesEvictNothing(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	whoamiIn(t, c, "outage", 4)

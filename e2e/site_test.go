@@ -26,7 +26,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 )
 
-// TestSite types the commands of docs/ingress.md, and then changes the site under load.
+// TestSite types the commands of docs/network/ingress.md, and then changes the site under load.
 func TestSite(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	api, first, second := c.At(c.Servers()[0].Name), c.Agents()[0], c.Agents()[1]
@@ -56,7 +56,7 @@ func TestSite(t *testing.T) {
 	}
 
 	awaitFree(first.Address)
-	page := openPage(t, c, "ingress.md")
+	page := openPage(t, c, "network/ingress.md")
 	page.typeSection("A first site")
 	awaitStatus(first.Address, second.Address)
 

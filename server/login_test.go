@@ -25,9 +25,9 @@ import (
 	"github.com/holt-project/holt/server/membership"
 )
 
-// documentedLogin writes the example of docs/login.md, for the test's issuer.
+// documentedLogin writes the example of docs/operate/login.md, for the test's issuer.
 func documentedLogin(t *testing.T, issuer *oidctest.Issuer) string {
-	page, err := os.ReadFile("../docs/login.md")
+	page, err := os.ReadFile("../docs/operate/login.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func (f *firewalls) check() {
 		f.log.Warn("the machine's firewall cannot be checked or opened for pods", "error", err)
 	}
 	if len(report.Opened) > 0 {
-		f.log.Info("a firewall drops by default; added rules for pods, but not for the node's ports (see docs/ports.md)",
+		f.log.Info("a firewall drops by default; added rules for pods, but not for the node's ports (see docs/operate/ports.md)",
 			"chains", strings.Join(report.Opened, ", "))
 	}
 	for _, b := range report.Blocked {

@@ -83,7 +83,7 @@ func firewalls(c *checker) {
 			c.add(Warning, err.Error(), "modprobe nf_tables")
 		}
 		for _, chain := range found.Closed {
-			c.add(Warning, fmt.Sprintf("the chain %q drops what no rule allows", chain), "make sure that it allows "+portList(c)+"; see docs/ports.md")
+			c.add(Warning, fmt.Sprintf("the chain %q drops what no rule allows", chain), "make sure that it allows "+portList(c)+"; see docs/operate/ports.md")
 		}
 		if !c.agent {
 			continue

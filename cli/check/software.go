@@ -26,7 +26,7 @@ func configuration(c *checker) {
 		wellFormed(c, r, netip.ParseAddr, "an IP address of this machine", "bind", "node-ip")
 	}
 	if err := image.CheckRegistries(c.machine.Agent.Settings["registries"]); c.agent && err != nil {
-		c.add(Failure, err.Error(), "correct the file of registries; see docs/images.md")
+		c.add(Failure, err.Error(), "correct the file of registries; see docs/workloads/images.md")
 	}
 	name := cmp.Or(c.machine.Agent.Settings["name"], c.machine.Server.Settings["name"], strings.ToLower(c.read("/proc/sys/kernel/hostname")))
 	if len(validation.IsDNS1123Subdomain(name)) > 0 || strings.HasPrefix(name, "localhost") {
@@ -122,7 +122,7 @@ func cloud(c *checker) {
 		if !strings.Contains(dmi, known.mark) {
 			continue
 		}
-		c.add(Warning, known.name+" may filter traffic outside this machine", "allow "+portList(c)+" between the machines; see docs/ports.md")
+		c.add(Warning, known.name+" may filter traffic outside this machine", "allow "+portList(c)+" between the machines; see docs/operate/ports.md")
 		if c.machine.Agent.Settings["overlay"] == "never" {
 			c.add(Warning, known.name+" may drop packets with pod addresses", "set overlay: auto, or turn off the cloud's check of source addresses")
 		}

@@ -1,4 +1,4 @@
-# One machine gets Holt in each of the ways of docs/install.md. After each way, holt reset has to restore the machine.
+# One machine gets Holt in each of the ways of docs/operate/install.md. After each way, holt reset has to restore the machine.
 
 steps=(archive kubectl repeat sockets broken_upgrade upgrade reset deb rpm go_install reset join)
 

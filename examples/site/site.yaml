@@ -1,4 +1,4 @@
-# A site with HTTPS on every node. docs/ingress.md goes through it.
+# A site with HTTPS on every node. docs/network/ingress.md goes through it.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

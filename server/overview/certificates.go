@@ -61,7 +61,7 @@ func checkCertificates(r *Report, in Input) {
 		secret := get[*corev1.Secret](in.View, key.Resource, key.Namespace, key.Name)
 		leaf, c := certificateCause(secret, in.Now)
 		if secret == nil && !acmeOn {
-			c.reason += ", and ACME is off (docs/certificates.md)"
+			c.reason += ", and ACME is off (docs/network/certificates.md)"
 		}
 		if r.Certificates.add(leaf != nil); leaf != nil && (r.NextExpiry.IsZero() || leaf.NotAfter.Before(r.NextExpiry)) {
 			r.NextExpiry = leaf.NotAfter

@@ -2,5 +2,5 @@
 //
 //	go run ./e2e/bench/footprint bin/holt-c7fcd8f
 //
-// docs/benchmarks.md has the method.
+// docs/reference/benchmarks.md has the method.
 package main

@@ -6,6 +6,6 @@
 //	go run ./e2e/bench/peers -only write,get -servers 1 -rounds 5
 //	go run ./e2e/bench/peers -only custom         custom resources
 //
-// docs/benchmarks.md explains each row. The programs are bin/holt and the files in bin/peers (`make build peers`).
+// docs/reference/benchmarks.md explains each row. The programs are bin/holt and the files in bin/peers (`make build peers`).
 // Their data folders are removed at the end, also after an interrupt.
 package main

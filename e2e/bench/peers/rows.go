@@ -44,7 +44,7 @@ const (
 	customResources = "custom resources; one server; one etcd and one kube-apiserver"
 )
 
-// tableNames are the marks of the sections in docs/benchmarks.md.
+// tableNames are the marks of the sections in docs/reference/benchmarks.md.
 var tableNames = map[string]string{single: "peers-single", triple: "peers-triple", hollowNodes: "peers-hollow", customResources: "peers-custom"}
 
 func sectionOf(servers int) string {

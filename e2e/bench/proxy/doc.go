@@ -4,6 +4,6 @@
 //	go run ./e2e/bench/proxy
 //	go run ./e2e/bench/proxy -services 100 -hosts 0 -rounds 3
 //
-// docs/benchmarks.md has the method. It needs root, haproxy, nft, and the results of make build images kubectl.
+// docs/reference/benchmarks.md has the method. It needs root, haproxy, nft, and the results of make build images kubectl.
 // The local clusters are removed at the end, also after an interrupt.
 package main

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/e2e/bench/figures"
 )
 
-var pages = []string{"README.md", "docs/benchmarks.md", "docs/conformance.md"}
+var pages = []string{"README.md", "docs/reference/benchmarks.md", "docs/reference/conformance.md"}
 
 const (
 	beginMark = "<!-- figures: "

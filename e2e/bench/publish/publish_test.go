@@ -101,7 +101,7 @@ func TestMistakesChangeNoPage(t *testing.T) {
 		"no page has a place": checkout(t, table("cluster"), table("songs")),
 		"correct areas":       checkout(t, table(figures.Conformance, []string{"[sig-new] a [Conformance]", "passed"})),
 		"measure again":       with(figures.Dir+"/cut.json", "{"),
-		"has no end":          with("docs/conformance.md", beginMark+"a -->\n"+beginMark+"b -->\n"+endMark),
+		"has no end":          with("docs/reference/conformance.md", beginMark+"a -->\n"+beginMark+"b -->\n"+endMark),
 	} {
 		before := allPages(t, root)
 		if err := publish(root, io.Discard); err == nil || !strings.Contains(err.Error(), want) {

@@ -1,4 +1,4 @@
-// Package judge decides whether a step of the chaos run kept the promises of docs/outages.md.
+// Package judge decides whether a step of the chaos run kept the promises of docs/operate/outages.md.
 //
 //	Step.Violations     containers that ended, pods that were deleted, and pods that ran twice
 //	State.Differences   the API's pods against the processes and folders on the hosts

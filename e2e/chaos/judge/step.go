@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Class is a row of the table in docs/outages.md.
+// Class is a row of the table in docs/operate/outages.md.
 type Class int
 
 // The classes of pods.

@@ -51,7 +51,7 @@ func TestProblems(t *testing.T) {
 }
 
 func TestDocumentedAnnotationsAreRead(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/ingress.md")
+	page, err := os.ReadFile("../../../docs/network/ingress.md")
 	_, section, found := strings.Cut(string(page), "## Annotations")
 	if !found {
 		t.Fatal("no section about annotations", err)

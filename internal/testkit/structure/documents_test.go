@@ -12,7 +12,7 @@ import (
 
 const (
 	readme       = "README.md"
-	dependencies = "docs/dependencies.md"
+	dependencies = "docs/develop/dependencies.md"
 )
 
 var documentRules = []rule{
@@ -40,10 +40,10 @@ var documentRules = []rule{
 			dependencies:   "| module | for |\n|---|---|\n| `example.org/one` | it |\n| `example.org/two` | it |\n",
 		},
 		want: []string{
-			"docs/dependencies.md: `example.org/two` is required by no go.mod",
-			"e2e/x/go.mod: example.org/four has no row in docs/dependencies.md",
-			"go.mod: example.org/lint/cmd/lint has no row in docs/dependencies.md",
-			"go.mod: example.org/two/v2 has no row in docs/dependencies.md",
+			"docs/develop/dependencies.md: `example.org/two` is required by no go.mod",
+			"e2e/x/go.mod: example.org/four has no row in docs/develop/dependencies.md",
+			"go.mod: example.org/lint/cmd/lint has no row in docs/develop/dependencies.md",
+			"go.mod: example.org/two/v2 has no row in docs/develop/dependencies.md",
 		},
 	},
 	{
@@ -78,13 +78,13 @@ var documentRules = []rule{
 	},
 	{
 		name:  "every page can be found",
-		why:   "nobody reads or updates a page without a link. README.md links each page of docs/, and docs/design.md each DESIGN.md.",
+		why:   "nobody reads or updates a page without a link. README.md links each page of docs/, and docs/develop/design.md each DESIGN.md.",
 		check: unlinkedPages,
 		sample: map[string]string{
-			"README.md": "[design](docs/design.md)", "docs/design.md": "[a](../a/DESIGN.md)",
+			"README.md": "[design](docs/develop/design.md)", "docs/develop/design.md": "[a](../../a/DESIGN.md)",
 			"docs/lost.md": "", "a/DESIGN.md": "", "b/DESIGN.md": "",
 		},
-		want: []string{"b/DESIGN.md: docs/design.md has no link to it", "docs/lost.md: README.md has no link to it"},
+		want: []string{"b/DESIGN.md: docs/develop/design.md has no link to it", "docs/lost.md: README.md has no link to it"},
 	},
 }
 
@@ -204,7 +204,7 @@ func unlinkedPages(tr *tree) []string {
 	for _, page := range tr.pages {
 		index := readme
 		if path.Base(page) == "DESIGN.md" {
-			index = "docs/design.md"
+			index = "docs/develop/design.md"
 		} else if !below(page, "docs") {
 			continue
 		}

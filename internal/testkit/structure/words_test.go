@@ -36,7 +36,7 @@ var wordRules = []rule{
 	{
 		name: "sentences are plain",
 		why: `a reader should not have to guess the subject. Give every clause its noun (the pod, the client, the server), ` +
-			`write "has no X" or "does not", and say which error the caller gets. See "Words" in docs/adding.md.`,
+			`write "has no X" or "does not", and say which error the caller gets. See "Words" in docs/develop/adding.md.`,
 		check: vaguePhrases,
 		sample: map[string]string{
 			"a/a.go":      source("// Whoever asks is told", "// so. If there", "// is none, the client waits.", `const c = "whoever"`),

@@ -40,7 +40,7 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 			e.Add(topic, "the Secret %s does not exist, and the annotation %s leaves it to another issuer: "+
 				"check that issuer, or remove the annotation to use Holt's ACME", entry.SecretName, optOut)
 		case !pending:
-			e.Add(topic, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/certificates.md)", entry.SecretName)
+			e.Add(topic, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/network/certificates.md)", entry.SecretName)
 		}
 	}
 }

@@ -122,7 +122,7 @@ func (w *world) fate() (seconds int, replaced bool) {
 
 func (w *world) fenced() bool { return fence.Fenced(ct.Get[*corev1.Pod](w.Cluster, "p")) }
 
-// TestFailover has the rows of the table in docs/outages.md.
+// TestFailover has the rows of the table in docs/operate/outages.md.
 func TestFailover(t *testing.T) {
 	for name, c := range map[string]struct {
 		traits  []trait

@@ -67,7 +67,7 @@ func count(all []int, value int) int {
 	return len(slices.DeleteFunc(slices.Clone(all), func(v int) bool { return v != value }))
 }
 
-// check holds the partition for half a minute, and compares each pod's fate with docs/outages.md.
+// check holds the partition for half a minute, and compares each pod's fate with docs/operate/outages.md.
 func (p partition) check(t *testing.T) (err error) {
 	w := weather{noLeader: p.leading == noSide, cut: map[[2]int]bool{}}
 	for i, side := range p.sides {

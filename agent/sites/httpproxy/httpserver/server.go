@@ -18,7 +18,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// What a client may take. docs/http.md lists these limits.
+// What a client may take. docs/network/http.md lists these limits.
 const (
 	HeaderTimeout  = 10 * time.Second // from a request's first byte to the end of its headers
 	StallTimeout   = 60 * time.Second // for one write
