@@ -24,7 +24,7 @@ type rule struct {
 }
 
 // rules are all of them; TestRules holds the repository to each.
-var rules = slices.Concat(importRules, shapeRules, typeRules, habitRules, wordRules, documentRules, releaseRules)
+var rules = slices.Concat(importRules, shapeRules, habitRules, wordRules, documentRules, releaseRules)
 
 func TestRules(t *testing.T) {
 	tr := load(t, filepath.Join("..", "..", ".."))

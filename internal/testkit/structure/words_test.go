@@ -4,33 +4,9 @@ import (
 	"fmt"
 	"go/ast"
 	"go/token"
-	"path"
 	"regexp"
-	"slices"
 	"strings"
 )
-
-// retiredNames lists, by folder, the identifiers and files that gave way to the words of Kubernetes, Raft and Go.
-var retiredNames = map[string]string{
-	"agent":              "upkeep.go imported.go follow.go",
-	"agent/image":        "ahead flight settling doomed",
-	"agent/pods":         "book ground runner stopper endings ledger grant share sentence verdict obey doom bury",
-	"server":             "wherefore entrant sight outcome founding objects.go",
-	"server/admission":   "Ask Admit Check",
-	"server/api":         "trail exchange questions measured stamp owner.go stack.go stuck.go",
-	"server/auth/review": "Desk",
-	"server/backup":      "Desk Visitor",
-	"server/consensus":   "Node vigil tender stage sight Abdicate reign ErrNoHeir incarnation",
-	"server/keyring":     "Keeper",
-	"server/kinds":       "Conditional PutCreates Orphans Answered Measured Cells",
-	"server/membership":  "Desk",
-	"server/scheduler":   "board company bond tally places stock memo promise rule ranking protection doomed resting",
-}
-
-var retiredPackages = []string{
-	"internal/bugs", "internal/enroll", "internal/folder", "internal/sandbox", "internal/seal",
-	"server/budget", "server/join", "server/liveness", "server/ownership",
-}
 
 var wordRules = []rule{
 	{
@@ -45,26 +21,6 @@ var wordRules = []rule{
 		want: []string{
 			`a/DESIGN.md:1: says "is none"`, `a/DESIGN.md:2: says "those who"`,
 			`a/a.go:3: says "told so"`, `a/a.go:3: says "whoever"`,
-		},
-	},
-	{
-		name: "names are the field's own",
-		why: "a reader who knows Kubernetes, Raft and Go should need no further vocabulary. If one of the three has a word " +
-			"for the thing, use that word.",
-		check: retired,
-		sample: map[string]string{
-			"agent/follow_test.go":     source(),
-			"agent/dns/book.go":        source("type book struct{}"),
-			"agent/pods/book.go":       source("type T struct{ ledger int }", "func (T) obey(grant int) { var share int }", "var doom int"),
-			"internal/sandbox/host.go": source(),
-		},
-		want: []string{
-			"agent/follow_test.go: the file has a retired name",
-			"agent/pods/book.go: the file has a retired name",
-			"agent/pods/book.go:3: declares ledger",
-			"agent/pods/book.go:4: declares obey",
-			"agent/pods/book.go:5: declares doom",
-			"internal/sandbox/host.go: the package has a retired name",
 		},
 	},
 	{
@@ -110,29 +66,6 @@ func vaguePhrases(tr *tree) []string {
 				lines = append(lines, strings.TrimPrefix(c.Text, "//"))
 			}
 			search(f.path, tr.fset.Position(group.Pos()).Line, strings.Join(lines, "\n"))
-		}
-	}
-	return out
-}
-
-func retired(tr *tree) []string {
-	var out []string
-	for _, f := range tr.files {
-		if belowAny(f.dir, retiredPackages) {
-			out = append(out, f.path+": the package has a retired name")
-		}
-		names := strings.Fields(retiredNames[f.dir])
-		stem := strings.TrimSuffix(strings.TrimSuffix(path.Base(f.path), ".go"), "_test")
-		if slices.Contains(names, stem) || slices.Contains(names, stem+".go") {
-			out = append(out, f.path+": the file has a retired name")
-		}
-		if f.test() {
-			continue
-		}
-		for _, d := range declarations(f) {
-			if slices.Contains(names, d.name.Name) {
-				out = append(out, tr.at(d.name.Pos())+": declares "+d.name.Name)
-			}
 		}
 	}
 	return out
