@@ -138,18 +138,20 @@ operator:
 	cd e2e/programs/operator && go build -ldflags '-s -w' -o $(CURDIR)/bin/operator .
 
 # The releases that the upgrade tests start from, each built from the repository's history by its own Makefile.
-RELEASED := c7fcd8f 5369ff2
+RELEASED := v0.1.0 v0.2.0
+COMMIT_v0.1.0 := c7fcd8f
+COMMIT_v0.2.0 := 5369ff2
 OLDEST   := $(firstword $(RELEASED))
 
 .PHONY: released
 released: $(RELEASED:%=bin/holt-%)
 
 $(RELEASED:%=bin/holt-%): bin/holt-%:
-	@git cat-file -e '$*^{commit}' 2>/dev/null || { \
-		echo 'make: the upgrade tests need commit $*, which this checkout lacks; use a full clone, or run: git fetch --unshallow' >&2; \
+	@git cat-file -e '$(COMMIT_$*)^{commit}' 2>/dev/null || { \
+		echo 'make: the upgrade tests need release $*, which this checkout lacks; use a full clone, or run: git fetch --unshallow' >&2; \
 		exit 1; }
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
-	git archive $* | tar -x -C "$$source"; \
+	git archive $(COMMIT_$*) | tar -x -C "$$source"; \
 	$(MAKE) -C "$$source" build VERSION=$*; \
 	install -D "$$source/bin/holt" $@.new; \
 	mv $@.new $@

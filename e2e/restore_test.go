@@ -32,7 +32,7 @@ func TestLargeBackup(t *testing.T) {
 }
 
 func TestBackupOfTheRelease(t *testing.T) {
-	released, err := filepath.Abs(cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-c7fcd8f"))
+	released, err := filepath.Abs(cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-v0.1.0"))
 	must(t, err)
 	restoreBothWays(t, released, 1, 0)
 }

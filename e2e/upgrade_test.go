@@ -26,7 +26,7 @@ const (
 	upgradePods = 4
 )
 
-// TestUpgrade replaces release c7fcd8f by this build, server by server and agent by agent, while clients write.
+// TestUpgrade replaces release v0.1.0 by this build, server by server and agent by agent, while clients write.
 func TestUpgrade(t *testing.T) {
 	u := startReleased(t)
 	c := u.cluster
@@ -84,7 +84,7 @@ type upgrade struct {
 // startReleased starts a cluster of $HOLT_RELEASED, or of the binary that make released builds.
 func startReleased(t *testing.T) *upgrade {
 	u := &upgrade{t: t, link: filepath.Join(t.TempDir(), "holt")}
-	u.install(releasedBinary(t, cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-c7fcd8f")))
+	u.install(releasedBinary(t, cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-v0.1.0")))
 	p := programs
 	p.Holt = u.link
 	u.cluster = ownClusterOf(t, p, usual)

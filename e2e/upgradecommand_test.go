@@ -22,11 +22,11 @@ import (
 	"github.com/holt-project/holt/internal/client"
 )
 
-// TestUpgradeCommand takes three machines with server and agent, and a plain node, from release 5369ff2 to this build.
+// TestUpgradeCommand takes three machines with server and agent, and a plain node, from release v0.2.0 to this build.
 // From there it takes them to a broken binary and to a good one. No container restarts.
 func TestUpgradeCommand(t *testing.T) {
 	released := programs
-	released.Holt = releasedBinary(t, "../bin/holt-5369ff2")
+	released.Holt = releasedBinary(t, "../bin/holt-v0.2.0")
 	shared, err := os.ReadFile(released.Holt)
 	must(t, err)
 	old, err := os.ReadFile(programs.Holt)

@@ -23,7 +23,7 @@ type Encoder interface {
 // its snapshots, until Replace has used them or another staging begins. Its one Result has Err alone.
 //
 // All pieces of a restore have Data, or all have Objects. Data is bounded by MaxStaged, and Replace decodes it all at once.
-// Objects is bounded like the state, and each Stage decodes its own. Release 5369ff2 cannot read a Stage with Objects.
+// Objects is bounded like the state, and each Stage decodes its own. Release v0.2.0 cannot read a Stage with Objects.
 type Stage struct {
 	// ID names the restore that the piece belongs to.
 	ID string `cbor:"1,keyasint"`

@@ -24,11 +24,11 @@ type status struct {
 	Keys *keyring.Use `json:"keys"`
 	// Backups is nil if the server has no schedule.
 	Backups *backup.Status `json:"snapshots,omitempty"`
-	// Release c7fcd8f does not report the interval of its backups, nor its version.
+	// Release v0.1.0 does not report the interval of its backups, nor its version.
 	BackupSeconds int64              `json:"snapshotIntervalSeconds,omitempty"`
 	Version       string             `json:"version,omitempty"`
 	Elections     overview.Elections `json:"elections"`
-	// Problems appear in holt status under this server's name. Release 5369ff2 reports none.
+	// Problems appear in holt status under this server's name. Release v0.2.0 reports none.
 	Problems []overview.OwnProblem `json:"problems,omitempty"`
 }
 

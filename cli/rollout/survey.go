@@ -46,9 +46,9 @@ func (r *rollout) refresh(ctx context.Context, m *member) error {
 	var s upgrade.Status
 	switch err := r.get(ctx, m.path(), &s); {
 	case statusCode(err) == http.StatusNotImplemented:
-		return permanent{fmt.Errorf("%s cannot take a binary over its connections, as release c7fcd8f cannot: run install.sh on its machine", m)}
+		return permanent{fmt.Errorf("%s cannot take a binary over its connections, as release v0.1.0 cannot: run install.sh on its machine", m)}
 	case statusCode(err) == http.StatusNotFound:
-		return permanent{fmt.Errorf("%s cannot take a binary while a server runs release c7fcd8f: run install.sh on each machine in turn", m)}
+		return permanent{fmt.Errorf("%s cannot take a binary while a server runs release v0.1.0: run install.sh on each machine in turn", m)}
 	case err != nil:
 		return fmt.Errorf("%s: %w", m, err)
 	case s.Trial:

@@ -3,7 +3,7 @@
 //
 //	go run ./e2e/bench                     all of it, each loss three times
 //	go run ./e2e/bench -runs 10 -only leader
-//	go run ./e2e/bench -runs 9 -against bin/holt-5369ff2   the losses, with both builds in turn
+//	go run ./e2e/bench -runs 9 -against bin/holt-v0.2.0   the losses, with both builds in turn
 //	go run ./e2e/bench -only scale         as many and as large streams as a cluster has to bear; takes minutes
 //
 // Every figure is taken from outside, as a client sees it. The hosts share the machine's cores and disk, so figures

@@ -1,4 +1,4 @@
-# Three machines go from release c7fcd8f to this build by install.sh, under load.
+# Three machines go from release v0.1.0 to this build by install.sh, under load.
 
 steps=(by_script)
 
@@ -7,7 +7,7 @@ step_install() {
 	for n in 1 2 3; do power_on "$n"; done
 	for n in 1 2 3; do
 		copy_archive "$n"
-		on "$n" 'cat >/usr/local/bin/holt; chmod +x /usr/local/bin/holt' <bin/holt-c7fcd8f
+		on "$n" 'cat >/usr/local/bin/holt; chmod +x /usr/local/bin/holt' <bin/holt-v0.1.0
 		git show c7fcd8f:packaging/systemd/holt@.service | on "$n" "cat >/etc/systemd/system/holt@.service
 			ip address add 10.0.0.2$n/24 dev eth0
 			mkdir /etc/holt

@@ -12,8 +12,8 @@ import (
 // resendInterval is how often a question is sent until it is answered.
 const resendInterval = 100 * time.Millisecond
 
-// datagram is a question, or without a claim the yes to the question of that ID. Members of the releases c7fcd8f and
-// 5369ff2 ignore both.
+// datagram is a question, or without a claim the yes to the question of that ID. Members of the releases v0.1.0 and
+// v0.2.0 ignore both.
 type datagram struct {
 	ID    uint64 `json:"id"`
 	To    string `json:"to,omitempty"`    // the member's name, because another machine may have its address now

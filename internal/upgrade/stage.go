@@ -69,7 +69,7 @@ func (p *Process) check(ctx context.Context, accept func(Description) error) err
 			err = json.Unmarshal(out, &d)
 		}
 		if err != nil {
-			return fmt.Errorf("the binary does not run here (%w): it must be newer than release c7fcd8f, and accept this machine's settings", err)
+			return fmt.Errorf("the binary does not run here (%w): it must be newer than release v0.1.0, and accept this machine's settings", err)
 		}
 		if accept == nil {
 			return nil

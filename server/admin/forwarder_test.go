@@ -47,16 +47,16 @@ func TestRepeatsOnlyWhatChangedNothing(t *testing.T) {
 		first roundTrip
 		want  int
 	}{
-		"unreachable":              {"x", down, 200},
-		"deposed":                  {"x", peer(all, 421, ""), 200},
-		"deposed c7fcd8f, keys":    {"", peer(0, 503, "the key ring cannot be changed now: this server does not lead"), 200},
-		"deposed c7fcd8f, restore": {long, peer(1<<20, 503, "this server is not the leader"), 200},
-		"refusal":                  {"x", peer(all, 409, "no"), 409},
-		"unavailable leader":       {"x", peer(all, 503, "too many writes are waiting"), 503},
-		"lost with the request":    {"", peer(all, 0, ""), 504},
-		"lost early in an upload":  {long, peer(100, 0, ""), 200},
-		"lost late in an upload":   {long, peer(maxBuffered+1, 0, ""), 503},
-		"lost after an upload":     {long, peer(all, 0, ""), 504},
+		"unreachable":             {"x", down, 200},
+		"deposed":                 {"x", peer(all, 421, ""), 200},
+		"deposed v0.1.0, keys":    {"", peer(0, 503, "the key ring cannot be changed now: this server does not lead"), 200},
+		"deposed v0.1.0, restore": {long, peer(1<<20, 503, "this server is not the leader"), 200},
+		"refusal":                 {"x", peer(all, 409, "no"), 409},
+		"unavailable leader":      {"x", peer(all, 503, "too many writes are waiting"), 503},
+		"lost with the request":   {"", peer(all, 0, ""), 504},
+		"lost early in an upload": {long, peer(100, 0, ""), 200},
+		"lost late in an upload":  {long, peer(maxBuffered+1, 0, ""), 503},
+		"lost after an upload":    {long, peer(all, 0, ""), 504},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			attempts := 0
@@ -108,7 +108,7 @@ func TestForwardedRequestGoesNoFurther(t *testing.T) {
 		want         int
 	}{
 		{"/holt/v1/keys", forwardedRetries, 421},
-		// As release c7fcd8f sends them:
+		// As release v0.1.0 sends them:
 		{"/holt/v1/members/s3", "", 421},
 		{"/holt/v1/keys", "", 503},
 		{"/holt/v1/snapshot/restore", "true", 503},

@@ -19,7 +19,7 @@ const (
 	// PathSave answers GET with a file. The query plain=true leaves it unsealed.
 	PathSave = "/holt/v1/snapshot"
 	// PathRestore takes a file by POST, and answers with an Answer. It answers GET with 200 if the cluster takes a
-	// large backup now, and otherwise with 413 and the reason. Release 5369ff2 answers GET with 405.
+	// large backup now, and otherwise with 413 and the reason. Release v0.2.0 answers GET with 405.
 	PathRestore = "/holt/v1/snapshot/restore"
 	// PathList answers GET with the scheduled files of this server, a list of Entry.
 	PathList = "/holt/v1/snapshots"

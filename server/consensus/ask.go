@@ -41,7 +41,7 @@ type answer struct {
 	Health *Health `json:"health,omitempty"`
 	// Lost is the ID of the leader if it no longer leads; only for askLost.
 	Lost string `json:"lost,omitempty"`
-	// Timers is only for askTimers, which release 5369ff2 answers with an error.
+	// Timers is only for askTimers, which release v0.2.0 answers with an error.
 	Timers *timersReport `json:"timers,omitempty"`
 	// Error, unless empty, says why there is no answer.
 	Error string `json:"error,omitempty"`

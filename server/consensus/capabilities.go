@@ -13,7 +13,7 @@ type Capabilities struct {
 	Snapshot fsm.Format `json:"snapshot"`
 	// Resources are the names under which the kinds are stored, sorted.
 	Resources []string `json:"resources"`
-	// Features is empty for the releases c7fcd8f and 5369ff2.
+	// Features is empty for the releases v0.1.0 and v0.2.0.
 	Features []Feature `json:"features,omitempty"`
 }
 

@@ -15,7 +15,7 @@ import (
 func TestThisBuildRunsBesideTheRelease(t *testing.T) {
 	this := CapabilitiesOf(fsm.New(kinds.Builtin().Schema(), 0))
 	if len(released.Resources) != 52 || !slices.IsSorted(released.Resources) {
-		t.Error("the table of release c7fcd8f has changed")
+		t.Error("the table of release v0.1.0 has changed")
 	}
 	if lacking := this.lacks(&released); len(lacking) > 0 {
 		t.Errorf("this build lacks the released resources %v", lacking)

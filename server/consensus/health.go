@@ -23,7 +23,7 @@ type Health struct {
 	// Revision and Digest are its store's.
 	Revision uint64 `json:"revision"`
 	Digest   string `json:"digest"`
-	// Capabilities is nil for a server of release c7fcd8f. It must not be changed.
+	// Capabilities is nil for a server of release v0.1.0. It must not be changed.
 	Capabilities *Capabilities `json:"capabilities,omitempty"`
 }
 

@@ -2,7 +2,7 @@ package consensus
 
 import "github.com/holt-project/holt/fsm"
 
-// released describes release c7fcd8f, whose servers report no capabilities. It is frozen: never add a new kind here.
+// released describes release v0.1.0, whose servers report no capabilities. It is frozen: never add a new kind here.
 var released = Capabilities{
 	Log:      fsm.Format{Oldest: 1, Newest: 2},
 	Snapshot: fsm.Format{Oldest: 1, Newest: 2},

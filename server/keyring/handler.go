@@ -16,7 +16,7 @@ const (
 	PathKeys = "/holt/v1/keys"
 	// PathRing answers GET with the server's ring, secrets included.
 	PathRing = PathKeys + "/ring"
-	// PathMarks takes the query of Marks by POST, and answers with the Listing. Release 5369ff2 answers with 405.
+	// PathMarks takes the query of Marks by POST, and answers with the Listing. Release v0.2.0 answers with 405.
 	PathMarks = PathKeys + "/marks"
 )
 

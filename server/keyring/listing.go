@@ -29,7 +29,7 @@ type Entry struct {
 	ID      string    `json:"id"`
 	Created time.Time `json:"created"`
 	// Saved says that holt snapshot save has written a backup with the key. Exported says that holt keys export has
-	// printed the key. A leader of release 5369ff2 forgets both when it changes the listing.
+	// printed the key. A leader of release v0.2.0 forgets both when it changes the listing.
 	Saved    bool `json:"saved,omitempty"`
 	Exported bool `json:"exported,omitempty"`
 }

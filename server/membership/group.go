@@ -100,7 +100,7 @@ type MemberStatus struct {
 	// Revision and Digest are those of its state.
 	Revision uint64 `json:"revision"`
 	Digest   string `json:"digest"`
-	// Capabilities are its formats and kinds. A server of release c7fcd8f does not report them.
+	// Capabilities are its formats and kinds. A server of release v0.1.0 does not report them.
 	Capabilities *consensus.Capabilities `json:"capabilities,omitempty"`
 }
 

@@ -21,7 +21,7 @@ const (
 )
 
 // NewTrustBundle returns the controller that publishes the CA as the ClusterTrustBundle of the API's serving certificates.
-// It waits until the cluster uses trust bundles: an object of that kind shuts servers of release c7fcd8f out.
+// It waits until the cluster uses trust bundles: an object of that kind shuts servers of release v0.1.0 out.
 func NewTrustBundle(ca []byte) controllers.Controller {
 	sum := sha256.Sum256(ca)
 	own := fsm.Key{Resource: bundles, Name: fmt.Sprintf("%s:%x", strings.ReplaceAll(servingSigner, "/", ":"), sum[:12])}

@@ -33,7 +33,7 @@ type Port struct {
 	MAC neighbor.MAC
 	// Cut loses all packets in both directions.
 	Cut bool
-	// Released makes the machine look like release 5369ff2, which has no frames and no marks.
+	// Released makes the machine look like release v0.2.0, which has no frames and no marks.
 	Released bool
 	// Inbox has the messages that have arrived.
 	Inbox []neighbor.Message
