@@ -165,9 +165,9 @@ run: build images kubectl
 		rm -f $(KUBECONFIG); \
 		bin/holt up --servers $(SERVERS) --agents $(AGENTS) --images bin/images --kubeconfig $(KUBECONFIG); \
 	elif $(KUBECTL) --request-timeout=20s get nodes >/dev/null 2>&1; then \
-		echo 'The sandbox already runs, with the binary that it was started with (make down stops it).'; \
+		echo 'The local cluster already runs, with the binary that it was started with (make down stops it).'; \
 	else \
-		echo 'make: there is a sandbox, but it does not answer; make down removes it, then make run again' >&2; \
+		echo 'make: there is a local cluster, but it does not answer; make down removes it, then make run again' >&2; \
 		exit 1; \
 	fi
 	$(KUBECTL) apply -f examples/

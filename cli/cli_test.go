@@ -102,7 +102,7 @@ func TestMistakes(t *testing.T) {
 		{"image nonsense", "unknown command"},
 		{"image pull", "at least one IMAGE"},
 		{"image import --run-dir " + dir + " a.tar", "no agent runs with the run folder " + dir},
-		{"image ls --name no-such-sandbox", "no-such-sandbox"},
+		{"image ls --name no-such-cluster", "no-such-cluster"},
 		{"revoke server/s1", "is not node/NAME or user/NAME"},
 		{"revoke node/N_1", "is not node/NAME or user/NAME"},
 		{"revoke user/system:holt:server:s1", "cannot be revoked"},

@@ -32,9 +32,9 @@ func newDown() *cobra.Command {
 					failures = errors.Join(failures, err)
 					continue
 				}
-				message := "sandbox %s is removed\n"
+				message := "local cluster %s is removed\n"
 				if !found {
-					message = "there is no sandbox %s\n"
+					message = "there is no local cluster %s\n"
 				}
 				if _, err := fmt.Fprintf(cmd.OutOrStdout(), message, name); err != nil {
 					return err
@@ -44,12 +44,12 @@ func newDown() *cobra.Command {
 		},
 	}
 	nameFlag(cmd, &name)
-	cmd.Flags().BoolVar(&all, "all", false, "remove every sandbox of this machine")
+	cmd.Flags().BoolVar(&all, "all", false, "remove every local cluster of this machine")
 	cmd.MarkFlagsMutuallyExclusive("name", "all")
 	return cmd
 }
 
-// nameFlag adds the flag that all commands about a sandbox share.
+// nameFlag adds the flag that all commands about a local cluster share.
 func nameFlag(cmd *cobra.Command, name *string) {
-	cmd.Flags().StringVar(name, "name", localcluster.DefaultName, "name of the sandbox")
+	cmd.Flags().StringVar(name, "name", localcluster.DefaultName, "name of the local cluster")
 }

@@ -40,7 +40,7 @@ uses them and the disk is full.`,
 	}
 	f := cmd.PersistentFlags()
 	f.StringVar(&t.runDir, "run-dir", agent.DefaultRunDir, "the agent's --run-dir")
-	f.StringVar(&t.sandbox, "name", "", "all agents of this cluster of holt up")
+	f.StringVar(&t.cluster, "name", "", "all agents of this cluster of holt up")
 	ls := &cobra.Command{Use: "ls", Short: "List images", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return t.list(cmd) }}
 	cmd.AddCommand(ls,
 		newImageVerb(&t, "pull", "IMAGE", "Fetch images from their registries", func(ctx context.Context, a imageAgent, ref string) error {
@@ -86,7 +86,7 @@ func newImageVerb(t *imageTargets, verb, what, short string, do func(context.Con
 }
 
 // imageTargets say whose images a command is about.
-type imageTargets struct{ runDir, sandbox string }
+type imageTargets struct{ runDir, cluster string }
 
 // imageAgent is one agent, and the way to tell of it.
 type imageAgent struct {
@@ -114,10 +114,10 @@ func (a imageAgent) say(format string, args ...any) error {
 // each does something to all agents at once. The error has a line for each that failed.
 func (t *imageTargets) each(cmd *cobra.Command, do func(context.Context, imageAgent) error) error {
 	out := &sharedWriter{out: cmd.OutOrStdout()}
-	if t.sandbox == "" {
+	if t.cluster == "" {
 		return do(cmd.Context(), imageAgent{Client: control.New(t.runDir), out: out})
 	}
-	s, err := localcluster.Load(t.sandbox)
+	s, err := localcluster.Load(t.cluster)
 	if err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (t *imageTargets) list(cmd *cobra.Command) error {
 	}
 	slices.Sort(lines)
 	head := "NAME\tIMAGE ID\tSIZE"
-	if t.sandbox != "" {
+	if t.cluster != "" {
 		head = "HOST\t" + head
 	}
 	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 3, ' ', 0)

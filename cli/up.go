@@ -48,7 +48,7 @@ interrupted, it is removed at once.`,
 	flags.BoolVar(&o.Offline, "offline", false, "keep the packets and DNS queries of hosts and pods on this machine")
 	flags.StringVar(&o.Images, "images", "", "folder of image archives that every agent imports")
 	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "write the kubeconfig to this new file too; holt down removes it")
-	flags.StringVar(&pool, "subnet-pool", localcluster.DefaultPool, "prefix that the sandbox's /24 is taken from")
+	flags.StringVar(&pool, "subnet-pool", localcluster.DefaultPool, "prefix that the local cluster's /24 is taken from")
 	flags.DurationVar(&o.Timeout, "timeout", localcluster.DefaultTimeout, "how long to wait for the cluster to be ready")
 	flags.BoolVar(&o.Keep, "keep", false, "keep a cluster that did not become ready, to look at it")
 	return cmd

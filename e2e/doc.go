@@ -23,7 +23,7 @@
 //
 // The environment of a script:
 //
-//	NAMESPACE, SANDBOX        the names of its namespace and of its local cluster
+//	NAMESPACE, CLUSTER        the names of its namespace and of its local cluster
 //	EXAMPLES, KUBECTL         the folders of the examples and of kubectl
 //	NODE1, NODE2              the agents' addresses
 //	MANIFESTS, RUN1           the first agent's folder of static pods, and its --run-dir

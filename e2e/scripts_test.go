@@ -105,7 +105,7 @@ func (s scripted) setup(env *testscript.Env, programs string) error {
 	env.Setenv("KUBECONFIG", kubeconfig)
 	env.Setenv("KUBECTL", filepath.Dir(s.cluster.Programs().Kubectl)) // for pods that mount it
 	env.Setenv("NAMESPACE", namespace)
-	env.Setenv("SANDBOX", s.cluster.Local.Name())
+	env.Setenv("CLUSTER", s.cluster.Local.Name())
 	env.Setenv("EXAMPLES", s.cluster.Programs().Examples)
 	env.Setenv("SERVER1", server.Address)
 	env.Setenv("URL1", harness.URL(server))

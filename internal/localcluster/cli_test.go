@@ -43,7 +43,7 @@ func TestBadUseChangesNothing(t *testing.T) {
 		{"host explode server-1", "unknown command"},
 		{"host kill", "needs the name of one host"},
 		{"host kill a b", "needs the name of one host"},
-		{"host kill server-1 --name nowhere", "no such sandbox"},
+		{"host kill server-1 --name nowhere", "no such local cluster"},
 		{"host start server-1 --process", "unknown flag"},
 	} {
 		var out bytes.Buffer
@@ -53,7 +53,7 @@ func TestBadUseChangesNothing(t *testing.T) {
 	}
 }
 
-func TestOnlyRootMayMakeOrChangeASandbox(t *testing.T) {
+func TestOnlyRootMayMakeOrChangeACluster(t *testing.T) {
 	s := up(t, options())
 	asNobody(t, func() {
 		if _, err := localcluster.Up(t.Context(), options()); !errors.Is(err, localcluster.ErrNotRoot) {

@@ -4,9 +4,9 @@
 //	                                             ├── eth0 of host server-2 (10.87.N.12)
 //	                                             └── eth0 of host agent-1  (10.87.N.101)
 //
-// A host is a named network namespace (holt-SANDBOX-HOST), a cgroup (/holt/SANDBOX/HOST in every hierarchy), a
-// folder (ROOT/SANDBOX/hosts/HOST with data, log and run) and one holt process with what it starts. There is no
-// daemon: every command finds the state in the kernel and in ROOT/SANDBOX/sandbox.json.
+// A host is a named network namespace (holt-NAME-HOST), a cgroup (/holt/NAME/HOST in every hierarchy), a
+// folder (ROOT/NAME/hosts/HOST with data, log and run) and one holt process with what it starts. There is no
+// daemon: every command finds the state in the kernel and in ROOT/NAME/sandbox.json.
 //
 // # Invariants
 //
@@ -14,7 +14,7 @@
 //     an Up left behind that was killed at any moment; it never needs to know how far that Up came.
 //   - The bridge is the claim on a cluster's name and subnet: first made, under a lock of the whole machine, and
 //     its alias holds the cluster's folder. What another folder's bridge claims is never touched.
-//   - Hosts reach what the machine reaches, masqueraded by the nftables table holt_SANDBOX. IP forwarding is on while a
+//   - Hosts reach what the machine reaches, masqueraded by the nftables table holt_NAME. IP forwarding is on while a
 //     cluster exists and is put back by the last; a chain that drops by default gets rules for the bridge.
 //   - A host's process is found by its cgroup and its command line, not by a recorded pid: pids are reused.
 //   - Nothing is deleted below a folder while something is still mounted there: it could be the machine's.

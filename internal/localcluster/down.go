@@ -89,7 +89,7 @@ func recoverRecord(dir string) (*record, error) {
 		}
 		r.Bridge = l.Attrs().Name
 		if _, err := fmt.Sscanf(r.Bridge, bridgePattern, &r.Index); err != nil {
-			return nil, fmt.Errorf("the link %s has the mark of a sandbox's bridge, but not its name", r.Bridge)
+			return nil, fmt.Errorf("the link %s has the mark of a local cluster's bridge, but not its name", r.Bridge)
 		}
 	}
 	if r.Index < 0 {
@@ -119,7 +119,7 @@ func (s *Cluster) tearDown(ctx context.Context) error {
 	}
 	if other == "" {
 		if err := s.removeFromKernel(ctx); err != nil {
-			return fmt.Errorf("removing sandbox %s: %w; try again: holt down --name %s", s.rec.Name, err, s.rec.Name)
+			return fmt.Errorf("removing local cluster %s: %w; try again: holt down --name %s", s.rec.Name, err, s.rec.Name)
 		}
 	}
 	s.joinAll()

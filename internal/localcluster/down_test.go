@@ -30,7 +30,7 @@ func TestDownRemovesEverything(t *testing.T) {
 	for kind, list := range map[string][]string{"processes": inv.Processes, "namespaces": inv.Namespaces, "mounts": inv.Mounts,
 		"cgroups": inv.Cgroups, "links": inv.Links, "tables": inv.Tables, "files": inv.Files} {
 		if len(list) == 0 {
-			t.Errorf("the inventory lists no %s of a sandbox that runs", kind)
+			t.Errorf("the inventory lists no %s of a local cluster that runs", kind)
 		}
 	}
 	must(t, s.Pause(t.Context(), "agent-1"))
@@ -95,7 +95,7 @@ func killUp(t *testing.T, name string, moment func()) {
 	}
 }
 
-func TestDownOfASandboxThatIsBeingMade(t *testing.T) {
+func TestDownOfAClusterThatIsBeingMade(t *testing.T) {
 	checkNothingLeft(t)
 	o := options()
 	o.Env = []string{silentEnv + "=agent-1"}

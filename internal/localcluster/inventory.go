@@ -19,17 +19,17 @@ import (
 // Inventory is what exists on the machine of all kinds of things that clusters make. It holds only what stays
 // the same as long as nothing is made or removed, sorted, so that two can be compared.
 type Inventory struct {
-	Processes  []string // in sandboxes' cgroups, with their cgroup
+	Processes  []string // in local clusters' cgroups, with their cgroup
 	Namespaces []string // named network namespaces
 	Mounts     []string
 	Loops      []string // devices, with the files that are behind them
-	Cgroups    []string // of sandboxes
+	Cgroups    []string // of local clusters
 	Links      []string
 	Addresses  []string
 	Tables     []string // of nftables
 	Rules      []string // of routing policy
 	Routes     []string
-	Files      []string // below the sandboxes' folder
+	Files      []string // below the local clusters' folder
 	Forwarding string   // the IPv4 switch
 }
 

@@ -20,7 +20,7 @@ type Cluster struct {
 	log    *slog.Logger
 
 	// What follows is set by adopt, and not changed after that.
-	rec   *record // nil until Up has planned what the sandbox consists of
+	rec   *record // nil until Up has planned what the local cluster consists of
 	lan   lan
 	admin adminKubeconfig
 	hosts []*host // in the record's order
@@ -71,7 +71,7 @@ func load(dir string) (*Cluster, error) {
 	}
 	rec, err := readRecord(dir)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("sandbox %s was never completed: remove it with: holt down --name %s", name, name)
+		return nil, fmt.Errorf("local cluster %s was never completed: remove it with: holt down --name %s", name, name)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return nil, ErrNotRoot
@@ -144,7 +144,7 @@ func folderOf(name string) (string, error) {
 }
 
 func notFound(name string) error {
-	return fmt.Errorf("sandbox %s: %w; start one with: holt up --name %s", name, ErrNotFound, name)
+	return fmt.Errorf("local cluster %s: %w; start one with: holt up --name %s", name, ErrNotFound, name)
 }
 
 // Name is the cluster's name.

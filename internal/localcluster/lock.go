@@ -34,7 +34,7 @@ func lockMachine(ctx context.Context) (unlock func(), err error) {
 		return true, nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("waiting for other sandboxes to be made or removed: %w", err)
+		return nil, fmt.Errorf("waiting for other local clusters to be made or removed: %w", err)
 	}
 	return unlock, nil
 }

@@ -40,7 +40,7 @@ func bridgeName(index int) string { return fmt.Sprintf(bridgePattern, index) }
 // lan is the network between a cluster's hosts, and from them to the machine.
 type lan struct {
 	cluster string
-	dir     string // the sandbox's folder, which the bridge's alias claims
+	dir     string // the local cluster's folder, which the bridge's alias claims
 	bridge  string
 	subnet  netip.Prefix
 	gateway netip.Addr // the machine's address in it

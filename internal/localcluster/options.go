@@ -33,9 +33,9 @@ const (
 
 // Errors that callers may tell apart with errors.Is.
 var (
-	ErrNotRoot     = errors.New("a sandbox needs root: its hosts are network namespaces; run holt with sudo")
-	ErrNotFound    = errors.New("no such sandbox")
-	ErrExists      = errors.New("the sandbox exists already")
+	ErrNotRoot     = errors.New("a local cluster needs root: its hosts are network namespaces; run holt with sudo")
+	ErrNotFound    = errors.New("no such local cluster")
+	ErrExists      = errors.New("the local cluster exists already")
 	ErrUnknownHost = errors.New("no such host")
 	ErrBusy        = errors.New("another holt command is at work on it")
 )
@@ -88,10 +88,10 @@ func (o Options) complete() (Options, error) {
 		return o, errors.New("the name pods belongs to the cgroup of this machine's own pods: choose another")
 	}
 	if o.Servers < 1 || o.Servers > maxServers {
-		return o, fmt.Errorf("a sandbox has from 1 to %d servers, not %d", maxServers, o.Servers)
+		return o, fmt.Errorf("a local cluster has from 1 to %d servers, not %d", maxServers, o.Servers)
 	}
 	if o.Agents < 0 || o.Agents > maxAgents {
-		return o, fmt.Errorf("a sandbox has from 0 to %d agents, not %d", maxAgents, o.Agents)
+		return o, fmt.Errorf("a local cluster has from 0 to %d agents, not %d", maxAgents, o.Agents)
 	}
 	if o.LoadBalancers && o.Agents > maxAgentsBesideBalancers {
 		return o, fmt.Errorf("--load-balancers leaves addresses for %d agents, not %d", maxAgentsBesideBalancers, o.Agents)
@@ -163,7 +163,7 @@ func (o Options) completePaths() (Options, error) {
 
 func validateName(name string) error {
 	if problems := validation.IsDNS1123Label(name); len(problems) > 0 {
-		return fmt.Errorf("sandbox name %q: %s", name, problems[0])
+		return fmt.Errorf("local cluster name %q: %s", name, problems[0])
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func rootFolder(root string) (string, error) {
 		} else if errors.Is(err, os.ErrPermission) {
 			return "", ErrNotRoot
 		} else if !errors.Is(err, os.ErrNotExist) {
-			return "", fmt.Errorf("the sandboxes' folder %s: %w", root, err)
+			return "", fmt.Errorf("the local clusters' folder %s: %w", root, err)
 		}
 		rest = filepath.Join(filepath.Base(existing), rest)
 	}

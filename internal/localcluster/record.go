@@ -227,7 +227,7 @@ func readRecord(dir string) (*record, error) {
 	file := filepath.Join(dir, recordFile)
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("reading the sandbox's record: %w", err)
+		return nil, fmt.Errorf("reading the local cluster's record: %w", err)
 	}
 	var r record
 	if err := json.Unmarshal(data, &r); err != nil {

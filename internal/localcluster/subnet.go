@@ -35,8 +35,8 @@ func pickSubnet(root string, pool netip.Prefix) (index int, subnet netip.Prefix,
 		}
 		return third, candidate, nil
 	}
-	return 0, subnet, fmt.Errorf("every /24 of %s is in use by the machine's addresses, routes or sandboxes: "+
-		"remove a sandbox (holt down --name NAME) or choose another pool (--subnet-pool)", pool)
+	return 0, subnet, fmt.Errorf("every /24 of %s is in use by the machine's addresses, routes or local clusters: "+
+		"remove a local cluster (holt down --name NAME) or choose another pool (--subnet-pool)", pool)
 }
 
 func overlapsAny(p netip.Prefix, taken []netip.Prefix) bool {

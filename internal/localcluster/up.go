@@ -40,7 +40,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 		return s, nil
 	}
 	if o.Keep && s != nil && s.rec != nil {
-		return nil, fmt.Errorf("%w\nThe sandbox is kept; remove it with: holt down --name %s", err, o.Name)
+		return nil, fmt.Errorf("%w\nThe local cluster is kept; remove it with: holt down --name %s", err, o.Name)
 	}
 	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
@@ -55,7 +55,7 @@ func reserve(ctx context.Context, dir string) (unlock func(), err error) {
 	// The last Down removes the parent as well, perhaps between the two calls.
 	for range 10 {
 		if err = os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-			return nil, fmt.Errorf("the sandboxes' folder: %w", err)
+			return nil, fmt.Errorf("the local clusters' folder: %w", err)
 		}
 		if err = os.Mkdir(dir, 0o700); !errors.Is(err, os.ErrNotExist) {
 			break
@@ -67,7 +67,7 @@ func reserve(ctx context.Context, dir string) (unlock func(), err error) {
 			"and start its hosts with: holt host start HOST --name %s", ErrExists, name, dir, name, name, name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("making the sandbox's folder: %w", err)
+		return nil, fmt.Errorf("making the local cluster's folder: %w", err)
 	}
 	return lockFolder(ctx, dir, unix.LOCK_EX)
 }
@@ -149,10 +149,10 @@ func (s *Cluster) claim(ctx context.Context, o Options) error {
 	}
 	rec := plan(o, s.dir, index, subnet)
 	if err := rec.write(s.dir); err != nil {
-		return fmt.Errorf("writing the sandbox's record: %w", err)
+		return fmt.Errorf("writing the local cluster's record: %w", err)
 	}
 	s.adopt(&rec)
-	s.log.Info("making the sandbox", "name", rec.Name, "subnet", rec.Subnet, "folder", s.dir)
+	s.log.Info("making the local cluster", "name", rec.Name, "subnet", rec.Subnet, "folder", s.dir)
 	if err := s.lan.makeBridge(); err != nil {
 		return err
 	}

@@ -100,7 +100,7 @@ func TestUpTimesOutAndNamesTheHost(t *testing.T) {
 	}
 }
 
-func TestKeepLeavesAFailedSandbox(t *testing.T) {
+func TestKeepLeavesAFailedCluster(t *testing.T) {
 	checkNothingLeft(t)
 	o := options()
 	o.Env = []string{dieEnv + "=agent-1"}
@@ -172,43 +172,43 @@ func TestAnExistingNameIsRefused(t *testing.T) {
 		t.Errorf("with another folder: error %v", err)
 	}
 	if got := host(t, s, "server-1").State; got != localcluster.StateRunning {
-		t.Errorf("the existing sandbox's server is %s", got)
+		t.Errorf("the existing local cluster's server is %s", got)
 	}
 }
 
-func TestSandboxesRunSideBySide(t *testing.T) {
+func TestClustersRunSideBySide(t *testing.T) {
 	checkNothingLeft(t)
 	const n = 3
-	sandboxes := make([]*localcluster.Cluster, n)
+	clusters := make([]*localcluster.Cluster, n)
 	var group errgroup.Group
 	for i := range n {
 		o := options()
 		group.Go(func() (err error) {
-			sandboxes[i], err = localcluster.Up(t.Context(), o)
+			clusters[i], err = localcluster.Up(t.Context(), o)
 			return err
 		})
 	}
 	if err := group.Wait(); err != nil {
 		t.Error(err)
 	}
-	sandboxes = slices.DeleteFunc(sandboxes, func(s *localcluster.Cluster) bool { return s == nil })
+	clusters = slices.DeleteFunc(clusters, func(s *localcluster.Cluster) bool { return s == nil })
 	subnets := map[string]bool{}
-	for _, s := range sandboxes {
+	for _, s := range clusters {
 		addr := netip.MustParseAddr(host(t, s, "server-1").Address)
 		subnets[netip.PrefixFrom(addr, 24).Masked().String()] = true
 	}
 	if len(subnets) != n {
-		t.Errorf("%d sandboxes have the subnets %v", n, subnets)
+		t.Errorf("%d local clusters have the subnets %v", n, subnets)
 	}
-	for i, s := range sandboxes {
+	for i, s := range clusters {
 		must(t, s.Down(t.Context()))
-		for _, other := range sandboxes[i+1:] {
+		for _, other := range clusters[i+1:] {
 			if got := host(t, other, "server-1"); got.State != localcluster.StateRunning || !got.Leader {
 				t.Errorf("after the removal of %s, server-1 of %s is %+v", s.Name(), other.Name(), got)
 			}
 		}
 		if forwards := inventory(t).Forwarding; i < n-1 && forwards != "1" {
-			t.Errorf("IP forwarding is %s while sandboxes run", forwards)
+			t.Errorf("IP forwarding is %s while local clusters run", forwards)
 		}
 	}
 }
@@ -298,7 +298,7 @@ func TestKubeconfigCopy(t *testing.T) {
 	must(t, os.WriteFile(file, []byte("the user's own"), 0o600))
 	must(t, s.Down(t.Context()))
 	if got, _ := os.ReadFile(file); string(got) != "the user's own" {
-		t.Errorf("down changed a file that is not the sandbox's: %q", got)
+		t.Errorf("down changed a file that is not the local cluster's: %q", got)
 	}
 	if _, err := localcluster.Up(t.Context(), o); err == nil || !strings.Contains(err.Error(), "not overwritten") {
 		t.Errorf("with an existing file: error %v", err)
@@ -342,7 +342,7 @@ func TestCommandLineRoundTrip(t *testing.T) {
 		t.Errorf("after kill --process:\n%s", out)
 	}
 	run("down", "--name", name)
-	if out := run("down", "--name", name); !strings.Contains(out, "no sandbox") {
+	if out := run("down", "--name", name); !strings.Contains(out, "no local cluster") {
 		t.Errorf("a second down says %q", out)
 	}
 }

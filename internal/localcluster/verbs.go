@@ -40,7 +40,7 @@ func (s *Cluster) onHost(ctx context.Context, name string, f func(context.Contex
 	defer unlockCluster()
 	unlockHost, err := lockFolder(ctx, h.paths.dir, unix.LOCK_EX)
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("sandbox %s was never completed: remove it with: holt down --name %s", s.rec.Name, s.rec.Name)
+		return fmt.Errorf("local cluster %s was never completed: remove it with: holt down --name %s", s.rec.Name, s.rec.Name)
 	}
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func (s *Cluster) host(name string) (*host, error) {
 		}
 		names = append(names, h.Name)
 	}
-	return nil, fmt.Errorf("%w: %q; sandbox %s has %s", ErrUnknownHost, name, s.rec.Name, strings.Join(names, ", "))
+	return nil, fmt.Errorf("%w: %q; local cluster %s has %s", ErrUnknownHost, name, s.rec.Name, strings.Join(names, ", "))
 }
 
 // Kill is a power cut: every process of the host ends at one instant, in silence, and what lives in memory is gone:

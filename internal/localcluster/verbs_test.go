@@ -199,10 +199,10 @@ func TestVerbsNameWhatIsUnknown(t *testing.T) {
 	must(t, err)
 	must(t, s.Down(t.Context()))
 	if err := gone.Cut(t.Context(), "agent-1"); !errors.Is(err, localcluster.ErrNotFound) {
-		t.Errorf("a verb on a removed sandbox: %v", err)
+		t.Errorf("a verb on a removed local cluster: %v", err)
 	}
 	if _, err := localcluster.Load(s.Name()); !errors.Is(err, localcluster.ErrNotFound) {
-		t.Errorf("loading a removed sandbox: %v", err)
+		t.Errorf("loading a removed local cluster: %v", err)
 	}
 }
 
