@@ -12,6 +12,7 @@ import (
 
 const (
 	readme       = "README.md"
+	manual       = "docs/README.md"
 	dependencies = "docs/develop/dependencies.md"
 )
 
@@ -78,13 +79,13 @@ var documentRules = []rule{
 	},
 	{
 		name:  "every page can be found",
-		why:   "nobody reads or updates a page without a link. README.md links each page of docs/, and docs/develop/design.md each DESIGN.md.",
+		why:   "nobody reads or updates a page without a link. docs/README.md links each page of docs/, and docs/develop/design.md each DESIGN.md.",
 		check: unlinkedPages,
 		sample: map[string]string{
-			"README.md": "[design](docs/develop/design.md)", "docs/develop/design.md": "[a](../../a/DESIGN.md)",
+			"README.md": "[manual](docs/README.md)", "docs/README.md": "[design](develop/design.md)", "docs/develop/design.md": "[a](../../a/DESIGN.md)",
 			"docs/lost.md": "", "a/DESIGN.md": "", "b/DESIGN.md": "",
 		},
-		want: []string{"b/DESIGN.md: docs/develop/design.md has no link to it", "docs/lost.md: README.md has no link to it"},
+		want: []string{"b/DESIGN.md: docs/develop/design.md has no link to it", "docs/lost.md: docs/README.md has no link to it"},
 	},
 }
 
@@ -166,6 +167,10 @@ var (
 
 func pageReferences(tr *tree) []string {
 	made := makeTargets(tr.read("Makefile"))
+	included, _ := fs.Glob(os.DirFS(tr.root), "make/*.mk")
+	for _, name := range included {
+		made = append(made, makeTargets(tr.read(name))...)
+	}
 	goNames := map[string]bool{}
 	for _, f := range tr.files {
 		goNames[path.Base(f.path)] = true
@@ -202,10 +207,15 @@ func pageReferences(tr *tree) []string {
 func unlinkedPages(tr *tree) []string {
 	var out []string
 	for _, page := range tr.pages {
-		index := readme
-		if path.Base(page) == "DESIGN.md" {
+		var index string
+		switch {
+		case page == manual:
+			index = readme
+		case below(page, "docs"):
+			index = manual
+		case path.Base(page) == "DESIGN.md":
 			index = "docs/develop/design.md"
-		} else if !below(page, "docs") {
+		default:
 			continue
 		}
 		if !slices.Contains(linked(index, tr.read(index)), page) {

@@ -1,0 +1,42 @@
+# The conformance suites of Kubernetes and of the Gateway API.
+
+FOCUS       ?=
+LIST        ?=
+# What the images of Kubernetes' own tests are made of, beside what these bring along.
+SUITE_PACKAGES := busybox-static bash curl bind9-dnsutils iproute2 netcat-openbsd util-linux mount procps wget
+# Where those tests are once they are built: not below bin, because make clean would cost ten minutes.
+SUITE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/holt/conformance-$(KUBERNETES)
+
+# Kubernetes' own tests, the programs of their images and the files that these serve. Kept until it is deleted by hand.
+suite:
+	$(call install,$(SUITE_PACKAGES))
+	@[ -x $(SUITE)/coredns ] || nice -n 5 go -C e2e/programs/coredns build -ldflags '-s -w' -o $(SUITE)/coredns .
+	@[ -x $(SUITE)/ginkgo ] || nice -n 5 go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w' -o $(SUITE)/ginkgo github.com/onsi/ginkgo/v2/ginkgo
+	@[ ! -x $(SUITE)/e2e.test ] || exit 0; \
+	mkdir -p $(SUITE)/sources; \
+	cd e2e/conformance/kubernetes/suite; \
+	images=k8s.io/kubernetes/test/images; \
+	nice -n 5 go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(SUITE)/ $$images/agnhost $$images/nonewprivs $$images/regression-issue-74839; \
+	(cd "$$(go list -m -f '{{.Dir}}' k8s.io/kubernetes)/test/images" && cp --parents {kitten,nautilus}/html/* agnhost/porter/localhost.* $(SUITE)/sources); \
+	nice -n 5 go test -c -vet=off -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(SUITE)/e2e.test k8s.io/kubernetes/test/e2e
+
+# The programs of the suite's tests of other API servers. make test does not build them.
+suite-aggregator:
+	@[ -x $(SUITE)/etcd ] || nice -n 5 go -C e2e/programs/peers build -ldflags '-s -w' -o $(SUITE)/etcd ./etcd
+	@[ -x $(SUITE)/sample-apiserver ] || nice -n 5 go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w$(KUBERNETES_VERSION)' \
+		-o $(SUITE)/sample-apiserver k8s.io/sample-apiserver
+
+conformance: build images kubectl test-packages suite $(if $(filter e2e/conformance/kubernetes/run/quick.txt,$(LIST)),,suite-aggregator) ## Kubernetes' tests that match FOCUS='regexp' or that the file LIST names
+	go run ./e2e/conformance/kubernetes/run -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL)) \
+		$(if $(filter e2e/conformance/kubernetes/run/services.txt,$(LIST)),-like-cloud)
+
+# A few quick ones, on a machine that has built the suite for make conformance.
+conformance-quick:
+	@if [ -x $(SUITE)/e2e.test ]; then $(MAKE) conformance FOCUS= LIST=e2e/conformance/kubernetes/run/quick.txt; fi
+
+# CHANNEL applies the official definitions of that channel over the built-in ones.
+conformance-gateway: build images kubectl test-packages ## the Gateway API's tests; FOCUS='regexp' selects, CHANNEL=experimental adds retries
+	go -C e2e/conformance/gateway/suite test -c -vet=off -ldflags '-s -w' -o $(CURDIR)/bin/gateway/conformance.test .
+	go -C e2e/conformance/gateway/suite build -ldflags '-s -w' -o $(CURDIR)/bin/gateway/ tool
+	go run ./e2e/conformance/gateway/run -version '$(VERSION)' -focus '$(FOCUS)' \
+		$(if $(CHANNEL),-definitions "$$(go list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)/config/crd/$(CHANNEL)")
