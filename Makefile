@@ -17,7 +17,10 @@ MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath -buildvcs=false
 
-VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+# Between releases, a checkout adds the number of its commits and its hash to the name. An archive has only the name.
+RELEASE     := $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' cli/version.go)
+COMMIT      := $(if $(wildcard .git),$(shell echo "-$$(git rev-list --count HEAD)-g$$(git describe --always --dirty --exclude '*')"))
+VERSION     ?= $(RELEASE)$(if $(filter %-dev,$(RELEASE)),$(COMMIT))
 KUBERNETES  := v1.37.2
 SERVERS     ?= 3
 AGENTS      ?= 2

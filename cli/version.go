@@ -2,24 +2,15 @@ package cli
 
 import (
 	"fmt"
-	"runtime/debug"
-	"strings"
 
 	"github.com/spf13/cobra"
 )
 
-// version is set by the build.
-var version = "dev"
+// release names this source. Between two releases it is the name of the next one with the suffix -dev.
+const release = "v0.3.0-dev"
 
-// go install sets no version, but records that of the module.
-func init() {
-	if version != "dev" {
-		return
-	}
-	if build, ok := debug.ReadBuildInfo(); ok && strings.HasPrefix(build.Main.Version, "v") {
-		version = build.Main.Version
-	}
-}
+// version is what the binary reports. In a checkout, the Makefile adds the commit to a name that ends with -dev.
+var version = release
 
 func newVersion() *cobra.Command {
 	return &cobra.Command{

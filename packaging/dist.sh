@@ -3,7 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$(realpath "$0")")/.."
 export LC_ALL=C GOOS=linux GOAMD64=v1 GOARM64=v8.0
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+# The files of a source archive have the time of its commit.
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(if [ -e .git ]; then git log -1 --format=%ct; else stat -c %Y go.mod; fi)}
 export SOURCE_DATE_EPOCH
 declare -A triplets=([amd64]=x86_64-linux-gnu [arm64]=aarch64-linux-gnu)
 for arch in "${@:-none}"; do

@@ -19,7 +19,7 @@ import (
 
 const documentsIn = "/usr/share/doc/holt"
 
-var tagged = regexp.MustCompile(`^v?(\d+\.\d+\.\d+)(?:-((?:alpha|beta|rc)[.\d]*))?(-.*)?$`)
+var tagged = regexp.MustCompile(`^v?(\d+\.\d+\.\d+)(?:-((?:alpha|beta|dev|rc)[.\d]*))?(-.*)?$`)
 
 // packageVersion returns a version that dpkg and rpm sort by age: untagged commits, candidates, the tag, later commits.
 func (r *release) packageVersion() string {

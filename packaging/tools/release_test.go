@@ -24,7 +24,8 @@ func TestDpkgSortsVersionsByAge(t *testing.T) {
 	older := "0~"
 	for day, version := range []string{
 		"c7fcd8f", "0123456-dirty", "v0.1.0-alpha.1", "v0.1.0-rc.2", "v0.1.0-rc.2-3-gabcdef0", "v0.1.0-rc.10",
-		"v0.1.0", "v0.1.0-9-gabcdef0", "v0.1.0-10-g0123456", "v0.1.1", "v0.10.0",
+		"v0.1.0", "v0.1.0-9-gabcdef0", "v0.1.0-10-g0123456", "v0.1.1",
+		"v0.3.0-dev", "v0.3.0-dev-999-gabcdef0", "v0.3.0-dev-1000-g0123456", "v0.3.0-rc.1", "v0.3.0", "v0.10.0",
 	} {
 		r := release{version: version, date: time.Date(2026, 1, 1+day, 0, 0, 0, 0, time.UTC)}
 		newer := r.packageVersion()
