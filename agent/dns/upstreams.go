@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 const (
@@ -70,7 +72,7 @@ func (u *upstreams) read() {
 	u.changed, u.size = info.ModTime(), info.Size()
 	u.servers, u.failed = nil, map[netip.AddrPort]time.Time{}
 	for _, a := range parseResolv(string(raw)).servers {
-		u.servers = append(u.servers, netip.AddrPortFrom(a, 53))
+		u.servers = append(u.servers, netip.AddrPortFrom(a, ports.DNS))
 	}
 }
 

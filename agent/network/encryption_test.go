@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/network/wireguard"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -24,7 +25,7 @@ func encrypt(t *testing.T, n *node) network.Peer {
 	must(t, err)
 	n.cfg.WireGuardKey = key
 	p := n.peer()
-	p.WireGuard = wireguard.Identity{PublicKey: key.PublicKey(), Endpoint: netip.AddrPortFrom(p.NodeIPs[0], wireguard.Port)}.String()
+	p.WireGuard = wireguard.Identity{PublicKey: key.PublicKey(), Endpoint: netip.AddrPortFrom(p.NodeIPs[0], ports.WireGuard)}.String()
 	return p
 }
 
@@ -35,7 +36,7 @@ func routedNodes(t *testing.T, ipv6 bool) (a, b *node, router *nstest.NS) {
 	router.Shell(t, fmt.Sprintf(`sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
 		nft 'add table inet r; add chain inet r c { type filter hook prerouting priority 0; }
 			add rule inet r c udp dport %[1]d accept; add rule inet r c udp sport %[1]d accept
-			add rule inet r c meta l4proto { tcp, udp } counter drop'`, wireguard.Port))
+			add rule inet r c meta l4proto { tcp, udp } counter drop'`, ports.WireGuard))
 	format := map[bool]string{false: "198.18.%d.%d/24", true: "2001:db8:%d::%d/64"}[ipv6]
 	var nodes []*node
 	for i := 1; i <= 2; i++ {
@@ -123,7 +124,7 @@ func TestWireGuardRenewsSessionsAfterARestart(t *testing.T) {
 	awaitAnswer(t, client, to, clientAddr)
 	const initiation = "@th,64,8 1"
 	b.Shell(t, fmt.Sprintf(`nft 'add table inet t; add chain inet t c { type filter hook input priority 0; }
-		add rule inet t c udp dport %d %s drop'`, wireguard.Port, initiation))
+		add rule inet t c udp dport %d %s drop'`, ports.WireGuard, initiation))
 	<-time.After(50 * time.Millisecond) // WireGuard ignores handshakes that follow each other more closely
 	restart(b)
 	awaitAnswer(t, client, to, clientAddr)

@@ -8,6 +8,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
@@ -52,10 +53,10 @@ func matchTransparent(value byte) []expr.Any {
 // matchNoNodePort matches destination ports outside the range of NodePorts. Any user may bind a port in that range, and
 // must not get a Service's traffic by that.
 func matchNoNodePort() []expr.Any {
-	const first, last = 30000, 32767
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetPort, Len: 2},
-		&expr.Range{Op: isNot, Register: 1, FromData: binaryutil.BigEndian.PutUint16(first), ToData: binaryutil.BigEndian.PutUint16(last)},
+		&expr.Range{Op: isNot, Register: 1,
+			FromData: binaryutil.BigEndian.PutUint16(ports.FirstNodePort), ToData: binaryutil.BigEndian.PutUint16(ports.LastNodePort)},
 	}
 }
 

@@ -11,13 +11,13 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
 const (
 	overlayLink = "vx-holt"
 	overlayID   = 72
-	overlayPort = 4789 // RFC 7348
 
 	// The outer IP header, UDP, VXLAN and the inner Ethernet header.
 	overheadIPv4, overheadIPv6 = 50, 70
@@ -111,7 +111,7 @@ func (o *overlay) ensure() (netlink.Link, error) {
 		err = addressTunnel(o.node, link, o.stacks)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("configure the overlay, which needs UDP port %d: %w", overlayPort, err)
+		return nil, fmt.Errorf("configure the overlay, which needs UDP port %d: %w", ports.VXLAN, err)
 	}
 	return link, nil
 }
@@ -127,7 +127,7 @@ func (o *overlay) make(up netlink.Link) (netlink.Link, error) {
 	}
 	vx := &netlink.Vxlan{
 		LinkAttrs: attrs, VxlanId: overlayID, VtepDevIndex: up.Attrs().Index,
-		SrcAddr: o.node.ips[0].AsSlice(), Port: overlayPort,
+		SrcAddr: o.node.ips[0].AsSlice(), Port: ports.VXLAN,
 	}
 	if err := o.node.nl.LinkAdd(vx); err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -136,7 +137,8 @@ func dnsEndpoint(addr netip.Addr) *endpoint {
 	return &endpoint{addrs: []netip.Addr{addr}, pod: &podpeer.Peer{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Labels: map[string]string{"k8s-app": "kube-dns"}},
 		Ports: []podpeer.Port{
-			{Name: "dns", Protocol: corev1.ProtocolUDP, Number: 53}, {Name: "dns-tcp", Protocol: corev1.ProtocolTCP, Number: 53},
+			{Name: "dns", Protocol: corev1.ProtocolUDP, Number: ports.DNS},
+			{Name: "dns-tcp", Protocol: corev1.ProtocolTCP, Number: ports.DNS},
 		},
 	}}
 }

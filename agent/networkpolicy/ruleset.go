@@ -10,9 +10,9 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/types"
-)
 
-const overlayPort = 4789 // RFC 7348
+	"github.com/holt-project/holt/internal/contract/ports"
+)
 
 // ruleset translates the model to the table. It exists while policies are enforced.
 type ruleset struct {
@@ -47,7 +47,7 @@ func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrP
 	r.gate = newGate(cfg, m, t)
 	established := connState.masked(expr.CmpOpNeq, word(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)...)
 	overlay := r.overlayChain()
-	toOverlay := slices.Concat(l4Protocol.is(unix.IPPROTO_UDP), serverPort.is(portBytes(overlayPort)...))
+	toOverlay := slices.Concat(l4Protocol.is(unix.IPPROTO_UDP), serverPort.is(portBytes(ports.VXLAN)...))
 	// An accept ends only its own base chain, so a forwarded packet has to pass both directions.
 	for d, link := range [directions]field{ingress: outputLink, egress: inputLink} {
 		r.pods[d] = t.verdictMap(podsMap(direction(d)), link)

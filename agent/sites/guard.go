@@ -14,7 +14,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 // resolveInterval is how often the name of an ExternalName Service is looked up.
@@ -73,7 +73,7 @@ func (g Guard) externalDialer(dial dialFunc) dialFunc {
 		if err != nil {
 			return nil, err
 		}
-		addrs, errs := g.resolve(ctx, host, port == strconv.Itoa(int(ingress.HTTPPort)) || port == strconv.Itoa(int(ingress.HTTPSPort)))
+		addrs, errs := g.resolve(ctx, host, port == strconv.Itoa(ports.HTTP) || port == strconv.Itoa(ports.HTTPS))
 		for _, addr := range addrs {
 			conn, err := dial(ctx, network, net.JoinHostPort(addr.String(), port))
 			if err == nil {

@@ -22,8 +22,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// ports keeps a socket for each port that the table has on the node's addresses.
-type ports struct {
+// portSockets keeps a socket for each port that the table has on the node's addresses.
+type portSockets struct {
 	cfg   Config
 	serve func(net.Conn)
 
@@ -35,13 +35,13 @@ type ports struct {
 	accepting   sync.WaitGroup
 }
 
-func newPorts(cfg Config, serve func(net.Conn)) *ports {
-	return &ports{cfg: cfg, serve: serve, open: map[uint16]net.Listener{}, held: map[types.NamespacedName][]loadbalancer.Port{}}
+func newPorts(cfg Config, serve func(net.Conn)) *portSockets {
+	return &portSockets{cfg: cfg, serve: serve, open: map[uint16]net.Listener{}, held: map[types.NamespacedName][]loadbalancer.Port{}}
 }
 
 func storedName(port uint16) string { return "sites-" + strconv.Itoa(int(port)) }
 
-func (p *ports) want(t *routing.Table) {
+func (p *portSockets) want(t *routing.Table) {
 	p.wanted = map[uint16]bool{}
 	var own []netip.AddrPort
 	for _, l := range t.Listeners {
@@ -59,7 +59,7 @@ func (p *ports) want(t *routing.Table) {
 }
 
 // noteServices reports whether the ports of load balancers have changed.
-func (p *ports) noteServices(entries []servicefeed.Entry) (changed bool) {
+func (p *portSockets) noteServices(entries []servicefeed.Entry) (changed bool) {
 	for _, e := range entries {
 		var held []loadbalancer.Port
 		if e.Service != nil {
@@ -74,7 +74,7 @@ func (p *ports) noteServices(entries []servicefeed.Entry) (changed bool) {
 }
 
 // sync opens and closes sockets. Connections outlive their socket.
-func (p *ports) sync() feed.Report {
+func (p *portSockets) sync() feed.Report {
 	blocked := map[uint16]string{}
 	for port := range p.wanted {
 		if err := p.ensure(port); err != nil {
@@ -98,7 +98,7 @@ func (p *ports) sync() feed.Report {
 	return feed.Report{Ports: slices.Sorted(maps.Keys(p.open)), Blocked: blocked, OwnAddresses: len(p.intercepted) > 0}
 }
 
-func (p *ports) ensure(port uint16) error {
+func (p *portSockets) ensure(port uint16) error {
 	for service, held := range p.held {
 		if slices.Contains(held, loadbalancer.Port{Protocol: corev1.ProtocolTCP, Number: int32(port)}) {
 			return fmt.Errorf("the Service %s has the port; delete it, or give it an address of its own", service)
@@ -115,7 +115,7 @@ func (p *ports) ensure(port uint16) error {
 	return err
 }
 
-func (p *ports) listen(port uint16) (net.Listener, error) {
+func (p *portSockets) listen(port uint16) (net.Listener, error) {
 	name := storedName(port)
 	if file := p.cfg.Inherited[name]; file != nil {
 		l, err := net.FileListener(file)
@@ -157,7 +157,7 @@ func podWithHostPort(pods []*corev1.Pod, port uint16) (first string) {
 }
 
 // handOver stops accepting. A stored socket stays open, so new connections wait in its backlog for the next agent.
-func (p *ports) handOver() {
+func (p *portSockets) handOver() {
 	for _, l := range p.open {
 		p.note(l.Close())
 	}
@@ -167,7 +167,7 @@ func (p *ports) handOver() {
 	p.accepting.Wait()
 }
 
-func (p *ports) note(err error) {
+func (p *portSockets) note(err error) {
 	if err != nil {
 		p.cfg.Log.Warn("an operation on a socket of sites failed", "error", err)
 	}

@@ -75,7 +75,7 @@ type Sites struct {
 
 	objects  feed.Objects
 	sources  []source
-	ports    *ports
+	ports    *portSockets
 	dataPath *dataPath
 	services chan []servicefeed.Entry
 	resolved chan resolution

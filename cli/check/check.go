@@ -70,7 +70,7 @@ var topics = []struct {
 	{"disk", false, disks, "has room"},
 	{"network", false, routes, "no conflict of addresses or routes"},
 	{"latency", false, latency, "no open connection to a server is slow"},
-	{"ports", false, ports, "no other program has Holt's ports"},
+	{"ports", false, freePorts, "no other program has Holt's ports"},
 	{"firewall", false, firewalls, "drops nothing by default"},
 	{"dns", true, resolvers, "a name server is configured"},
 	{"engines", true, engines, "no other container engine runs"},

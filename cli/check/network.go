@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/linux/firewall"
 )
@@ -111,7 +112,7 @@ func resolvers(c *checker) {
 		if services.For(server).Contains(server) {
 			c.add(Warning, fmt.Sprintf("%s names %s of the Service range, so queries would loop", file, server), remedy)
 		}
-		if server.IsLoopback() && !slices.ContainsFunc(listeners(c, "udp"), func(l listener) bool { return l.at.Port() == 53 }) {
+		if server.IsLoopback() && !slices.ContainsFunc(listeners(c, "udp"), func(l listener) bool { return l.at.Port() == ports.DNS }) {
 			c.add(Warning, fmt.Sprintf("%s names %s, but nothing listens on port 53", file, server), remedy)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/holt-project/holt/agent"
 	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 type port struct {
@@ -40,12 +40,12 @@ func clusterPorts(c *checker) []port {
 		}
 	}
 	if c.agent {
-		all = append(all, port{agent.StreamPort, "tcp", "logs and exec", Failure, "", ""})
+		all = append(all, port{ports.Kubelet, "tcp", "logs and exec", Failure, "", ""})
 		if node["overlay"] != "never" {
-			all = append(all, port{4789, "udp", "the overlay", Warning, "--overlay never", machine.OverlayLink})
+			all = append(all, port{ports.VXLAN, "udp", "the overlay", Warning, "--overlay never", machine.OverlayLink})
 		}
 		if node["wireguard"] == "true" {
-			all = append(all, port{wireguard.Port, "udp", "WireGuard", Failure, "", wireguard.Link})
+			all = append(all, port{ports.WireGuard, "udp", "WireGuard", Failure, "", wireguard.Link})
 		}
 	}
 	return all
@@ -59,10 +59,11 @@ func portList(c *checker) string {
 	return strings.Join(names, ", ")
 }
 
-func ports(c *checker) {
+func freePorts(c *checker) {
 	wanted, addresses := clusterPorts(c), configuredAddresses(c)
 	if c.agent && c.machine.Server.Settings["sites"] != "false" {
-		wanted = append(wanted, port{80, "tcp", "Ingresses", Warning, "--sites=false", ""}, port{443, "tcp", "Ingresses", Warning, "--sites=false", ""})
+		wanted = append(wanted, port{ports.HTTP, "tcp", "Ingresses", Warning, "--sites=false", ""},
+			port{ports.HTTPS, "tcp", "Ingresses", Warning, "--sites=false", ""})
 	}
 	open := map[string][]listener{"tcp": listeners(c, "tcp"), "udp": listeners(c, "udp")}
 	for _, p := range wanted {

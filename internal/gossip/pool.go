@@ -15,10 +15,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 // DefaultPort is where members listen, on TCP and UDP.
-const DefaultPort = 7946
+const DefaultPort = ports.Gossip
 
 // PortAnnotation of a Node is the port on which its agent gossips. Without it, the agent has the port of the servers.
 const PortAnnotation = "holt.dev/gossip-port"
@@ -46,7 +48,7 @@ const keySize = 32
 type Config struct {
 	// Name is unique in the cluster: the role and the node's name, for example "agent/worker-1".
 	Name string
-	// Address is what the others reach this member at; Port is DefaultPort if zero.
+	// Address is what the others reach this member at; Port is ports.Gossip if zero.
 	Address string
 	Port    int
 	// Key encrypts everything: 32 bytes.
@@ -82,7 +84,7 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	m.Name = c.Name
 	m.BindAddr, m.AdvertiseAddr = c.Address, c.Address
 	if c.Port == 0 {
-		c.Port = DefaultPort
+		c.Port = ports.Gossip
 	}
 	m.BindPort, m.AdvertisePort = c.Port, c.Port
 	p.port = strconv.Itoa(c.Port)

@@ -14,9 +14,11 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
@@ -30,9 +32,6 @@ const (
 	PathMembers = "/holt/v1/members"
 	PathStatus  = "/holt/v1/status"
 )
-
-// ServerPort is where servers listen unless told otherwise.
-const ServerPort = "6443"
 
 const (
 	requestTimeout = 10 * time.Second
@@ -105,11 +104,11 @@ func URL(address string) (string, error) {
 	}
 	u, err := url.Parse(address)
 	if err != nil || strings.Count(u.Host, ":") > 1 && u.Host[0] != '[' || u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
-		return "", fmt.Errorf("%q is not a server's address: write https://HOST:%s, with an IPv6 address in brackets", address, ServerPort)
+		return "", fmt.Errorf("%q is not a server's address: write https://HOST:%d, with an IPv6 address in brackets", address, ports.API)
 	}
 	port := u.Port()
 	if port == "" {
-		port = ServerPort
+		port = strconv.Itoa(ports.API)
 	}
 	host := u.Hostname()
 	if a, err := netip.ParseAddr(host); err == nil {

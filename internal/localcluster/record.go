@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
@@ -180,7 +181,7 @@ func (r *record) serverURLs() []string {
 	return out
 }
 
-func serverURL(a netip.Addr) string { return "https://" + netip.AddrPortFrom(a, 6443).String() }
+func serverURL(a netip.Addr) string { return "https://" + netip.AddrPortFrom(a, ports.API).String() }
 
 // cgroup is the host's cgroup, relative to the root of every hierarchy.
 func (r *record) cgroup(h hostRecord) string { return filepath.Join(cgroupTop, r.Name, h.Name) }

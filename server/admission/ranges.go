@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"net/netip"
+
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 // addressRange is the set of addresses of a prefix that Services may have, numbered from zero. The network's own
@@ -54,7 +56,7 @@ func (r addressRange) contains(a netip.Addr) bool {
 type PortRange struct{ First, Last int32 }
 
 // DefaultNodePorts is Kubernetes' range of node ports.
-var DefaultNodePorts = PortRange{30000, 32767}
+var DefaultNodePorts = PortRange{ports.FirstNodePort, ports.LastNodePort}
 
 func (r PortRange) contains(p int32) bool { return p >= r.First && p <= r.Last }
 

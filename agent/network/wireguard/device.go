@@ -12,13 +12,13 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 const (
 	// Link is the name of the network interface.
 	Link = "wg-holt"
-	// Port is not WireGuard's usual one, which an administrator's own VPN may have.
-	Port = 51872
 	// Overhead is what the headers take over IPv6. A peer's endpoint may be of either family.
 	Overhead = 80
 
@@ -73,7 +73,7 @@ func (d *Device) Ensure(mtu int) (netlink.Link, error) {
 	}
 	if err != nil {
 		d.Close()
-		return nil, fmt.Errorf("start WireGuard, which needs UDP port %d, and the kernel module wireguard or tun: %w", Port, err)
+		return nil, fmt.Errorf("start WireGuard, which needs UDP port %d, and the kernel module wireguard or tun: %w", ports.WireGuard, err)
 	}
 	return link, nil
 }
@@ -95,7 +95,7 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 		if err != nil {
 			return err
 		}
-		return d.backend.configure(wgtypes.Config{PrivateKey: &d.PrivateKey, ListenPort: new(Port)})
+		return d.backend.configure(wgtypes.Config{PrivateKey: &d.PrivateKey, ListenPort: new(ports.WireGuard)})
 	})
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 		const sessionLifetime = 3 * time.Minute
 		d.peers[p.PublicKey], d.connected[p.PublicKey] = Peer{}, time.Since(p.LastHandshakeTime) < sessionLifetime
 	}
-	d.Log.Info("WireGuard encrypts pod traffic", "inKernel", inKernel, "port", Port)
+	d.Log.Info("WireGuard encrypts pod traffic", "inKernel", inKernel, "port", ports.WireGuard)
 	return link, err
 }
 

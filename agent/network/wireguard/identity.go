@@ -11,6 +11,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
@@ -50,10 +51,10 @@ func ParseIdentity(value string) (i Identity, err error) {
 func ParseEndpoint(text string) (netip.AddrPort, error) {
 	endpoint, _ := netip.ParseAddrPort(text)
 	if addr, err := netip.ParseAddr(text); err == nil {
-		endpoint = netip.AddrPortFrom(addr, Port)
+		endpoint = netip.AddrPortFrom(addr, ports.WireGuard)
 	}
 	if !endpoint.Addr().IsGlobalUnicast() || endpoint.Addr().Zone() != "" || endpoint.Port() == 0 {
-		return netip.AddrPort{}, fmt.Errorf("%.60q is no WireGuard endpoint: give an IP address, or one with a port such as 203.0.113.7:%d", text, Port)
+		return netip.AddrPort{}, fmt.Errorf("%.60q is no WireGuard endpoint: give an IP address, or one with a port such as 203.0.113.7:%d", text, ports.WireGuard)
 	}
 	return netip.AddrPortFrom(endpoint.Addr().Unmap(), endpoint.Port()), nil
 }

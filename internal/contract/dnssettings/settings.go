@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 // The ConfigMap.
@@ -126,7 +128,7 @@ func parseResolvers(words []string) ([]netip.AddrPort, error) {
 	for _, word := range words {
 		resolver, _ := netip.ParseAddrPort(word) // the port is zero after an error
 		if addr, err := netip.ParseAddr(word); err == nil {
-			resolver = netip.AddrPortFrom(addr, 53)
+			resolver = netip.AddrPortFrom(addr, ports.DNS)
 		}
 		if resolver.Port() == 0 {
 			return nil, fmt.Errorf("%.80q is not a resolver: write 192.0.2.1, 192.0.2.1:5353 or [2001:db8::1]:5353", word)

@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -53,7 +54,7 @@ func newListener(g *gateway, spec v1.Listener, refs *references) *listener {
 	if why, ok := g.placement.Refused[spec.Port]; ok {
 		l.refused = cmp.Or(l.refused, problemf(v1.ListenerReasonPortUnavailable, "%s", why))
 	}
-	if g.placement.Shared && l.refused == nil && (spec.Port == 80 && !l.plain() || spec.Port == 443 && l.plain()) {
+	if g.placement.Shared && l.refused == nil && (spec.Port == ports.HTTP && !l.plain() || spec.Port == ports.HTTPS && l.plain()) {
 		l.conflict = problemf(v1.ListenerReasonProtocolConflict, "On the nodes' addresses, port 80 is for HTTP and port 443 for TLS: use another port.")
 	}
 	return l

@@ -11,6 +11,7 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 // sharedCondition records whether the leader has put a Gateway on the nodes' addresses.
@@ -39,7 +40,7 @@ func StaticAddresses(g *v1.Gateway) (values []string) {
 
 // SystemPort reports whether a port on the nodes is kept for the machine's programs. A Gateway could otherwise take
 // port 22 while sshd restarts.
-func SystemPort(port int32) bool { return port < 1024 && port != 80 && port != 443 }
+func SystemPort(port int32) bool { return port < 1024 && port != ports.HTTP && port != ports.HTTPS }
 
 // Follow returns an Input.Place that repeats the leader's decisions. A Gateway without a status listens nowhere.
 func Follow(lookup Lookup) func(*v1.Gateway) Placement {

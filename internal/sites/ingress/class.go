@@ -16,10 +16,6 @@ const (
 	Resource      = "ingresses.networking.k8s.io"
 	ClassResource = "ingressclasses.networking.k8s.io"
 
-	// HTTPPort and HTTPSPort are where Ingresses are served.
-	HTTPPort  uint16 = 80
-	HTTPSPort uint16 = 443
-
 	classAnnotation = "kubernetes.io/ingress.class"
 )
 

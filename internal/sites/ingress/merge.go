@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -60,7 +61,7 @@ func mergeHost(name string, sites []*site) *mergedHost {
 			host.Rules = append(host.Rules, rule)
 		}
 	}
-	named := routing.Listener{Port: HTTPSPort, Hostname: name}
+	named := routing.Listener{Port: ports.HTTPS, Hostname: name}
 	switch {
 	case guard != nil:
 		named.Protocol, named.ClientAuth, named.Hosts = routing.HTTPS, guard.clientAuth, []routing.Host{host}

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -102,8 +103,8 @@ func (t *Translator) Translate(all []*networkingv1.Ingress, cas CAs, others ...C
 	t.updateSites(all, cas)
 	r := &Result{Problems: map[*networkingv1.Ingress][]Problem{}}
 	hosts := t.assignHosts(r, others)
-	r.HTTP = routing.Listener{Port: HTTPPort, Protocol: routing.HTTP, Hosts: make([]routing.Host, 0, len(hosts))}
-	r.HTTPS = routing.Listener{Port: HTTPSPort, Protocol: routing.HTTPS, Hosts: make([]routing.Host, 0, len(hosts))}
+	r.HTTP = routing.Listener{Port: ports.HTTP, Protocol: routing.HTTP, Hosts: make([]routing.Host, 0, len(hosts))}
+	r.HTTPS = routing.Listener{Port: ports.HTTPS, Protocol: routing.HTTPS, Hosts: make([]routing.Host, 0, len(hosts))}
 	if len(t.hosts) > len(hosts) {
 		maps.DeleteFunc(t.hosts, func(_ string, h *hostState) bool { return len(h.sites) == 0 })
 	}

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/sites/acmestate"
@@ -24,7 +25,7 @@ func IngressSource() acmestate.Source {
 		for _, entry := range ingress.TLSOf(all) {
 			owner, _ := v.Get(fsm.Key{Resource: ingresses, Namespace: entry.Ingress.Namespace, Name: entry.Ingress.Name})
 			requests = append(requests, acmestate.Request{Owner: owner, Secret: entry.Secret, Hosts: entry.Hosts,
-				Ports: []uint16{ingress.HTTPPort, ingress.HTTPSPort}})
+				Ports: []uint16{ports.HTTP, ports.HTTPS}})
 		}
 		for host, c := range ingress.ClaimsOf(all) {
 			claims = append(claims, acmestate.Claim{Namespace: c.Namespace, Host: host, Since: c.Since, SingleLabel: true})

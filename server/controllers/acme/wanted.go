@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/sites/acmestate"
@@ -89,9 +90,9 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, taken func(host 
 	if len(r.Hosts) == 0 {
 		exclude("NoHost", "A certificate needs a host name. Name the host, or create the Secret yourself.")
 	}
-	ports := map[string]uint16{acmechallenge.HTTP: 80, acmechallenge.ALPN: 443}
+	portOf := map[string]uint16{acmechallenge.HTTP: ports.HTTP, acmechallenge.ALPN: ports.HTTPS}
 	challenges := slices.DeleteFunc(slices.Clone(w.challenges), func(c string) bool {
-		return !slices.Contains(r.Ports, ports[c]) || s.Challenge != "" && s.Challenge != c
+		return !slices.Contains(r.Ports, portOf[c]) || s.Challenge != "" && s.Challenge != c
 	})
 	for _, host := range r.Hosts {
 		switch at, listed := slices.BinarySearch(w.hosts, host); {

@@ -8,6 +8,7 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -85,11 +86,11 @@ func (r *Reader) Certificates() acmestate.Source {
 		for _, c := range slices.Concat(res.Claims, res.OwnClaims) {
 			claims = append(claims, acmestate.Claim{Namespace: c.Namespace, Host: c.Host, Since: c.Since})
 		}
-		ports := map[*v1.Gateway][]uint16{} // on which a challenge is answered
+		challengePorts := map[*v1.Gateway][]uint16{}
 		for g, l := range res.Ports() {
 			plain := l.Protocol == routing.HTTP
-			if (plain && l.Port == ingress.HTTPPort || !plain && l.Port == ingress.HTTPSPort) && !slices.Contains(ports[g], l.Port) {
-				ports[g] = append(ports[g], l.Port)
+			if (plain && l.Port == ports.HTTP || !plain && l.Port == ports.HTTPS) && !slices.Contains(challengePorts[g], l.Port) {
+				challengePorts[g] = append(challengePorts[g], l.Port)
 			}
 		}
 		for g, l := range res.Ports() {
@@ -98,7 +99,8 @@ func (r *Reader) Certificates() acmestate.Source {
 			}
 			if secret, local := strings.CutPrefix(l.Certificates[0], g.Namespace+"/"); local {
 				owner, _ := v.Get(keyOf(gateway.Gateways, nameOf(g)))
-				requests = append(requests, acmestate.Request{Owner: owner, Secret: secret, Hosts: strings.Fields(l.Hostname), Ports: ports[g]})
+				requests = append(requests, acmestate.Request{Owner: owner, Secret: secret, Hosts: strings.Fields(l.Hostname),
+					Ports: challengePorts[g]})
 			}
 		}
 		return requests, claims

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/sites/sitefeed"
@@ -159,9 +160,9 @@ func (m *memory) planStatus(v fsm.View) (p controllers.Plan) {
 // portOf returns the port without which a node cannot serve the Ingress.
 func portOf(in *networkingv1.Ingress) uint16 {
 	if len(in.Spec.TLS) > 0 {
-		return ingress.HTTPSPort
+		return ports.HTTPS
 	}
-	return ingress.HTTPPort
+	return ports.HTTP
 }
 
 func hasAddresses(in *networkingv1.Ingress, addresses []string) bool {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -164,7 +165,7 @@ func (e *Explanation) checkNodes(v fsm.View) {
 			e.Add("nodes", "the node %s reports no ports: upgrade its agent, or read the agent's log", n.Name)
 		}
 		for _, port := range slices.Sorted(maps.Keys(report.Blocked)) {
-			if port == ingress.HTTPPort || port == e.Port {
+			if port == ports.HTTP || port == e.Port {
 				e.Add("port", "port %d is blocked on the node %s: %s", port, n.Name, report.Blocked[port])
 			}
 		}

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 	"github.com/holt-project/holt/server/sites/sitefeed"
@@ -13,7 +14,7 @@ func Claims() portclaim.Sites {
 }
 
 func oldestClaim(v fsm.View, port int32) (oldest portclaim.Claim, found bool) {
-	if port != int32(ingress.HTTPPort) && port != int32(ingress.HTTPSPort) {
+	if port != ports.HTTP && port != ports.HTTPS {
 		return oldest, false
 	}
 	for _, in := range sitefeed.Ingresses(v) {
