@@ -1,4 +1,4 @@
-// Command chaos runs real workloads on a local cluster while seeded faults follow each other. docs/develop/testing.md has the
+// Command chaos runs real workloads on a local cluster while seeded faults follow each other. docs/develop/fault-tests.md has the
 // faults and the checks.
 //
 //	schedule.go    a seed -> an endless sequence of steps

@@ -8,5 +8,5 @@
 //	go run ./e2e/torture -check FILE           judge the history of an earlier run again
 //
 // It prints the seed, the steps, the counts and every violation. After a violation it exits with 1 and names the files
-// with the history and porcupine's pages. docs/develop/testing.md lists the checks.
+// with the history and porcupine's pages. docs/develop/fault-tests.md lists the checks.
 package main
