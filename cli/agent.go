@@ -46,26 +46,26 @@ ends or is killed, and it finds them again.`,
 	n.add(cmd, "node-ip", "address at which other nodes reach this one, or one of each IP family with a comma")
 	f := cmd.Flags()
 	f.StringVar(&c.DataDir, "data-dir", agent.DefaultDataDir, "folder of images, logs and the node's certificate")
-	f.StringVar(&c.RunDir, "run-dir", agent.DefaultRunDir, "folder of what does not outlive a boot; keep the path short")
+	f.StringVar(&c.RunDir, "run-dir", agent.DefaultRunDir, "folder of sockets and mounts, which do not outlive a boot; keep the path short")
 	f.StringVar(&c.ImportDir, "import-dir", "", "folder of image archives to import")
 	f.StringVar(&c.Registries, "registries", agent.DefaultRegistries, "file of mirrors, credentials and certificates of image registries")
 	f.IntVar(&c.ImageGCHigh, "image-gc-high-threshold", agent.DefaultImageGCHigh,
 		"percent of the disk in use at which unused images begin to be removed; 100 removes none")
-	f.IntVar(&c.ImageGCLow, "image-gc-low-threshold", agent.DefaultImageGCLow, "percent of the disk in use at which that ends")
+	f.IntVar(&c.ImageGCLow, "image-gc-low-threshold", agent.DefaultImageGCLow, "percent of the disk in use at which the removal of images stops")
 	f.DurationVar(&c.ImageMinAge, "minimum-image-ttl-duration", agent.DefaultImageMinAge, "unused images stay at least this long")
 	f.StringVar((*string)(&c.Overlay), "overlay", string(network.OverlayAuto),
 		"when to reach other nodes' pods over VXLAN: auto (across routers, and where the network drops pod addresses), always or never")
 	f.StringSliceVar(&c.AllowedExternalIPs, "allowed-external-ips", nil, "ranges in which this node serves the externalIPs of Services")
 	f.BoolVar(&c.WireGuard, "wireguard", false, "encrypt pod traffic to the nodes that have this flag too")
 	f.StringVar(&c.WireGuardEndpoint, "wireguard-endpoint", "", "IP or IP:PORT at which other nodes reach this node's WireGuard through a NAT")
-	f.StringVar(&c.CgroupRoot, "cgroup-root", agent.DefaultCgroupRoot, "cgroup below which pods are")
+	f.StringVar(&c.CgroupRoot, "cgroup-root", agent.DefaultCgroupRoot, "parent cgroup of all pods")
 	f.StringVar(&c.ResolvConf, "resolv-conf", agent.DefaultResolvConf, "resolvers for names outside the cluster")
 	f.StringSliceVar(&c.AllowedUnsafeSysctls, "allowed-unsafe-sysctls", nil,
 		"kernel parameters that pods may set besides the safe ones; a name may end with *")
 	f.Int64Var(&c.PodMaxPids, "pod-max-pids", -1, "most processes that one pod may have; -1 leaves it to the limits of its containers")
 	f.StringToStringVar(&c.Runtimes, "runtime", nil, "an OCI runtime for pods whose RuntimeClass has its handler, as HANDLER=PATH: crun=/usr/bin/crun; "+
 		"runsc serves only pods of one container, and Kata 2 and later have no OCI command line")
-	f.StringVar(&c.StaticPods, "static-pods", "", "folder of pods that run whatever the cluster says; manifests in the data folder by default")
+	f.StringVar(&c.StaticPods, "static-pods", "", "folder of the manifests of static pods (default: manifests in data-dir)")
 	addNodeHealthFlags(cmd, &c)
 	cmd.AddCommand(newShutdown())
 	return cmd
@@ -90,13 +90,13 @@ node takes no pods until its agent is started again. Where systemd's logind runs
 // addNodeHealthFlags adds what keeps the node from running out of anything, under the names of the kubelet's flags.
 func addNodeHealthFlags(cmd *cobra.Command, c *agent.Config) {
 	f, e := cmd.Flags(), &c.Eviction
-	f.StringSliceVar(&c.SystemReserved, "system-reserved", node.DefaultReserved(), "what pods cannot request, for the system and holt itself")
+	f.StringSliceVar(&c.SystemReserved, "system-reserved", node.DefaultReserved(), "resources that pods cannot request, kept for the system and holt itself")
 	f.StringSliceVar(&e.Hard, "eviction-hard", eviction.DefaultHard(), "pods are evicted at once when less than this is left")
 	f.StringSliceVar(&e.Soft, "eviction-soft", nil, "pods are evicted when less than this is left for the signal's grace period")
 	f.StringSliceVar(&e.SoftGrace, "eviction-soft-grace-period", nil, "grace period of each soft threshold: memory.available=1m30s")
-	f.StringSliceVar(&e.MinimumReclaim, "eviction-minimum-reclaim", nil, "what is to be free beyond a threshold after it was crossed: nodefs.available=1Gi")
-	f.DurationVar(&e.Transition, "eviction-pressure-transition-period", 5*time.Minute, "how long the node says that it was short of something")
-	f.DurationVar(&c.Shutdown.All, "shutdown-grace-period", 30*time.Second, "most time that all pods have to end when the machine goes down; 0 leaves them to it")
-	f.DurationVar(&c.Shutdown.Critical, "shutdown-grace-period-critical-pods", 10*time.Second, "the last part of that, for critical pods")
+	f.StringSliceVar(&e.MinimumReclaim, "eviction-minimum-reclaim", nil, "amount that an eviction frees beyond its threshold: nodefs.available=1Gi")
+	f.DurationVar(&e.Transition, "eviction-pressure-transition-period", 5*time.Minute, "how long a pressure condition stays after the shortage has ended")
+	f.DurationVar(&c.Shutdown.All, "shutdown-grace-period", 30*time.Second, "most time that all pods have to end when the machine goes down; 0 turns graceful shutdown off")
+	f.DurationVar(&c.Shutdown.Critical, "shutdown-grace-period-critical-pods", 10*time.Second, "the last part of the shutdown grace period, kept for critical pods")
 	f.DurationVar(&e.MaxPodGrace, "eviction-max-pod-grace-period", 0, "most time that a pod has to end when a soft threshold is crossed")
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // holt runs a command and returns what it printed.
@@ -117,9 +119,15 @@ func TestMistakes(t *testing.T) {
 		{"token create --kubeconfig /no/such/file", "kubeconfig"},
 		{"token create --kubeconfig " + file("kubeconfig", "apiVersion: v1\n"), "no current context"},
 	} {
-		if _, err := holt(strings.Fields(c.args)...); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("holt %s: %v; want %q", c.args, err, c.want)
-		}
+		args := strings.Fields(c.args)
+		t.Run(args[0], func(t *testing.T) {
+			if args[0] == "server" || args[0] == "agent" {
+				testkit.RequireRoot(t)
+			}
+			if _, err := holt(args...); err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("holt %s: %v; want %q", c.args, err, c.want)
+			}
+		})
 	}
 }
 
@@ -148,9 +156,7 @@ func TestConfigFile(t *testing.T) {
 }
 
 func TestOnlyRootRunsNodes(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Fatal("the tests run as root")
-	}
+	testkit.RequireRoot(t)
 	asNobody(t, func() {
 		for _, command := range []string{"server", "agent"} {
 			if _, err := holt(command); err == nil || !strings.Contains(err.Error(), "needs root") {

@@ -14,7 +14,7 @@ func newDown() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "down",
-		Short: "Remove a cluster that holt up started, with all its data",
+		Short: "Remove a local cluster, with all its data",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			names := []string{name}

@@ -12,7 +12,7 @@ import (
 func newHost() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "host",
-		Short: "Do something to one host of a cluster that holt up started",
+		Short: "Inject or heal a fault on one host of a local cluster",
 		// With both of these cobra refuses an unknown verb; it would print the help and succeed.
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

@@ -15,7 +15,7 @@ func newHosts() *cobra.Command {
 	var name, output string
 	cmd := &cobra.Command{
 		Use:   "hosts",
-		Short: "List the hosts of a cluster that holt up started",
+		Short: "List the hosts of a local cluster",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if output != "" && output != "json" {

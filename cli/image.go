@@ -40,7 +40,7 @@ uses them and the disk is full.`,
 	}
 	f := cmd.PersistentFlags()
 	f.StringVar(&t.runDir, "run-dir", agent.DefaultRunDir, "the agent's --run-dir")
-	f.StringVar(&t.cluster, "name", "", "all agents of this cluster of holt up")
+	f.StringVar(&t.cluster, "name", "", "local cluster on whose agents the command acts")
 	ls := &cobra.Command{Use: "ls", Short: "List images", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return t.list(cmd) }}
 	cmd.AddCommand(ls,
 		newImageVerb(&t, "pull", "IMAGE", "Fetch images from their registries", func(ctx context.Context, a imageAgent, ref string) error {

@@ -22,7 +22,7 @@ func newKubeconfig() *cobra.Command {
 		Short: "Make a kubeconfig for a user",
 		Long: `Make a kubeconfig for a user. The key is made on this machine, and the cluster signs its certificate.
 
-The user has the rights that roles give to the name and the groups. holt revoke ends all certificates of a name.`,
+The user has the rights that roles give to the name and the groups. holt revoke invalidates all certificates of a name.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := user.Validate(); err != nil {

@@ -14,23 +14,17 @@ import (
 const kubectlVerbs = "annotate apply cordon cp create delete describe diff drain edit events exec explain get label logs " +
 	"patch port-forward rollout run scale top uncordon wait"
 
-// addKubectl adds kubectl's commands, which the help lists after those that root has so far.
-func addKubectl(root *cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: "holt", Title: "Available Commands:"}, &cobra.Group{ID: "kubectl", Title: "Commands of kubectl:"})
-	root.SetHelpCommandGroupID("holt")
-	root.SetCompletionCommandGroupID("holt")
-	root.AddCommand(newKubectl("kubectl", "Run kubectl or its plug-ins, by default with this server's admin.kubeconfig"))
-	for _, cmd := range root.Commands() {
-		cmd.GroupID = "holt"
-	}
+func newKubectlCommands() []*cobra.Command {
+	commands := []*cobra.Command{newKubectl("kubectl", "Run kubectl or its plug-ins, by default with this server's admin.kubeconfig")}
 	for verb := range strings.FieldsSeq(kubectlVerbs) {
-		root.AddCommand(newKubectl(verb, "Run kubectl "+verb, verb))
+		commands = append(commands, newKubectl(verb, "Run kubectl "+verb, verb))
 	}
+	return commands
 }
 
 func newKubectl(name, short string, prefix ...string) *cobra.Command {
 	return &cobra.Command{
-		Use: name, Short: short, Long: short + ". Its own help is: holt " + name + " --help", GroupID: "kubectl", DisableFlagParsing: true,
+		Use: name, Short: short, Long: short + ". Its own help is: holt " + name + " --help", DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			return kubectl.Exec(slices.Concat(prefix, args), adminKubeconfig)
 		},

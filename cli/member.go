@@ -83,8 +83,8 @@ func newMemberRemove(kubeconfig *string) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Take a server out of the cluster for good",
-		Long: `Take a server out of the cluster for good.
+		Short: "Remove a server from the cluster for good",
+		Long: `Remove a server from the cluster for good.
 
 Its process ends, and its data folder is refused from then on: move that folder aside to join anew with
 --join and a token. If it leads, it hands leadership over first. Nothing is removed if the servers that answer
@@ -115,7 +115,7 @@ func newMemberTransfer(kubeconfig *string) *cobra.Command {
 	var req membership.TransferRequest
 	cmd := &cobra.Command{
 		Use:   "transfer",
-		Short: "Have another server lead",
+		Short: "Transfer leadership to another server",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var done membership.Transferred

@@ -16,9 +16,6 @@ import (
 
 // load takes flags that were not given from the configuration file, and checks what all nodes need.
 func (n *nodeFlags) load(cmd *cobra.Command) error {
-	if os.Geteuid() != 0 {
-		return errors.New("a node needs root: run it with sudo, or as a systemd service")
-	}
 	if n.config != "" {
 		if err := fromFile(cmd, n.config); err != nil {
 			return err
@@ -27,6 +24,9 @@ func (n *nodeFlags) load(cmd *cobra.Command) error {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(strings.ToUpper(n.logLevel))); err != nil {
 		return fmt.Errorf("--log-level %q: it is one of debug, info, warn and error", n.logLevel)
+	}
+	if os.Geteuid() != 0 {
+		return errors.New("a node needs root: run it with sudo, or as a systemd service")
 	}
 	return nil
 }

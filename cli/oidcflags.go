@@ -16,7 +16,7 @@ func addOIDC(cmd *cobra.Command, o *oidc.Options) {
 	f.StringVar(&o.UsernameClaim, "oidc-username-claim", "", "claim with the user's name (default: sub)")
 	f.StringVar(&o.UsernamePrefix, "oidc-username-prefix", "", "prefix of user names, - for no prefix (default: the issuer's URL and #, unless the claim is email)")
 	f.StringVar(&o.GroupsClaim, "oidc-groups-claim", "", "claim with the user's groups")
-	f.StringVar(&o.GroupsPrefix, "oidc-groups-prefix", "", "prefix of these groups")
+	f.StringVar(&o.GroupsPrefix, "oidc-groups-prefix", "", "prefix of group names from the ID token")
 	f.StringToStringVar(&o.RequiredClaims, "oidc-required-claim", nil, "`claim=value` that ID tokens must have; may be repeated")
 	f.StringSliceVar(&o.SigningAlgorithms, "oidc-signing-algs", nil, "accepted signature algorithms (default: RS256)")
 }

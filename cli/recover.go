@@ -21,8 +21,8 @@ func newServerRecover() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Make a stopped server the only one of a cluster that lost its majority for good",
-		Long: `Make a stopped server the only one of a cluster that lost its majority for good.
+		Short: "Recover from a lasting loss of quorum: make a stopped server the only one",
+		Long: `Recover from a lasting loss of quorum: make a stopped server the only one.
 
 Use it when the disks of most servers are lost; if they can be started again, start them instead. Run it on
 the one server that goes on. It keeps everything that this server has, also the last entries of its log, of

@@ -15,8 +15,8 @@ func newReset() *cobra.Command {
 	var folders machine.Folders
 	cmd := &cobra.Command{
 		Use:   "reset",
-		Short: "Take Holt off this machine, with its pods and their volumes",
-		Long: `Take Holt off this machine, with its pods and their volumes.
+		Short: "Uninstall Holt from this machine, with its pods and their volumes",
+		Long: `Uninstall Holt from this machine, with its pods and their volumes.
 
 It lists what goes, and asks. Then it drains the node and leaves the cluster. It refuses if the cluster would lose its
 majority or the last copy of its state. Files that Holt has not made stay, and so does a copy of the keys of backups,

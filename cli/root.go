@@ -35,11 +35,21 @@ func newRoot() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.AddCommand(newCheck(), newReset(), newDebug())
-	root.AddCommand(newUp(), newDown(), newHosts(), newHost(), newServer(), newAgent(), newToken(), newKubeconfig(), newRevoke(), newMember(), newKeys(),
-		newSnapshot(), newImage(), newGateway(), newStatus(), newWhy(), newPlan(), newVersion())
-	root.AddCommand(newUpgrade())
-	root.AddCommand(newInstall())
-	addKubectl(root)
+	addGroup(root, "Set up a machine", newInstall(), newCheck(), newUpgrade(), newReset(), newServer(), newAgent())
+	addGroup(root, "Inspect and troubleshoot", newStatus(), newWhy(), newPlan(), newDebug())
+	addGroup(root, "Manage the cluster", newMember(), newSnapshot(), newKeys(), newImage(), newGateway())
+	addGroup(root, "Grant access", newToken(), newKubeconfig(), newRevoke())
+	addGroup(root, "Run a local cluster", newUp(), newDown(), newHosts(), newHost())
+	addGroup(root, "Run kubectl", newKubectlCommands()...)
+	root.AddCommand(newVersion())
 	return root
+}
+
+// addGroup adds commands that the help lists under one heading.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+	}
+	root.AddCommand(commands...)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/audit"
 )
@@ -77,23 +77,23 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "folder of everything that the server keeps")
 	f.StringVar(&c.Keyring, "keyring", "", "file of the keys with which data-dir is encrypted (default: keyring.json in data-dir)")
 	f.Uint16Var(&c.Port, "port", server.DefaultPort, "port of the API and of the traffic between servers")
-	f.String("cluster-cidr", server.DefaultClusterCIDR, "range of pod addresses, or one of each IP family with a comma; counts when the cluster begins")
-	f.String("service-cidr", server.DefaultServiceCIDR, "range of Service addresses, or one of each IP family with a comma; counts when the cluster begins")
+	f.String("cluster-cidr", server.DefaultClusterCIDR, "range of pod addresses, or one of each IP family with a comma; read only when the cluster is created")
+	f.String("service-cidr", server.DefaultServiceCIDR, "range of Service addresses, or one of each IP family with a comma; read only when the cluster is created")
 	f.DurationVar(&c.HeartbeatTimeout, "heartbeat-timeout", server.DefaultHeartbeatTimeout,
-		"how long without word from the leader before an election; the same on all servers")
+		"how long a follower waits for a silent leader before an election; the same on all servers")
 	f.DurationVar(&c.ElectionTimeout, "election-timeout", server.DefaultElectionTimeout,
 		"how long an election waits for votes, at least --heartbeat-timeout; the same on all servers")
 	f.DurationVar(&c.DeadServerAfter, "dead-server-after", server.DefaultDeadServerAfter,
-		"how long nobody has heard of a server until the leader removes it; 0 for never")
+		"how long a server may be silent before the leader removes it; 0 for never")
 	f.IntVar(&c.MinVoters, "min-voters", server.DefaultMinVoters,
 		"how many live voters must remain when the leader removes a dead one")
 	f.Int64Var(&c.UnreachableSeconds, "unreachable-seconds", server.DefaultUnreachableSeconds,
 		"how long replicas that can run elsewhere stay on a lost node by default; other pods stay for 300 s")
-	f.DurationVar(&c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval, "time between snapshots of the state on this server's disk; 0 for none")
-	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "how many of these snapshots are kept")
-	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "folder of these snapshots (default: snapshots in data-dir)")
-	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/FOLDER that gets a copy of these snapshots")
-	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "how many of this server's snapshots are kept there")
+	f.DurationVar(&c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval, "time between scheduled backups on this server's disk; 0 for none")
+	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "how many scheduled backups are kept on disk")
+	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "folder of the scheduled backups (default: snapshots in data-dir)")
+	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/FOLDER that gets a copy of the scheduled backups")
+	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "how many of this server's backups are kept in S3")
 	s3Flags(cmd, &c.S3)
 	balancers.add(cmd)
 	addAudit(cmd, &c)
@@ -107,9 +107,9 @@ func addAudit(cmd *cobra.Command, c *server.Config) {
 	f.StringVar(&c.AuditLog.Path, "audit-log-path", "", "file in which requests are recorded, - for the standard output (default: none)")
 	f.StringVar(&c.AuditPolicyFile, "audit-policy-file", "",
 		"audit.k8s.io/v1 Policy that says what is recorded (default: every request once, without content)")
-	f.IntVar(&c.AuditLog.MaxSize, "audit-log-maxsize", audit.DefaultMaxSize, "size in MiB at which the file is put aside")
-	f.IntVar(&c.AuditLog.MaxBackup, "audit-log-maxbackup", 0, "how many old files are kept; 0 for all")
-	f.IntVar(&c.AuditLog.MaxAge, "audit-log-maxage", 0, "how many days old files are kept; 0 for ever")
+	f.IntVar(&c.AuditLog.MaxSize, "audit-log-maxsize", audit.DefaultMaxSize, "size in MiB at which the audit log is rotated")
+	f.IntVar(&c.AuditLog.MaxBackup, "audit-log-maxbackup", 0, "how many rotated audit logs are kept; 0 for all")
+	f.IntVar(&c.AuditLog.MaxAge, "audit-log-maxage", 0, "how many days rotated audit logs are kept; 0 for ever")
 }
 
 // nodeFlags are what servers and agents have in common.
@@ -128,8 +128,8 @@ func (n *nodeFlags) add(cmd *cobra.Command, addressFlag, addressHelp string) {
 	f.StringSliceVar(&n.join, "join", nil, "servers of the cluster to join, as https://HOST:6443")
 	f.StringVar(&n.token, "token", "", "join token; needed until the node has joined")
 	f.StringVar(&n.tokenFile, "token-file", "", "file that holds the join token")
-	f.Uint16Var(&n.gossipPort, "gossip-port", gossip.DefaultPort, "port of the gossip, TCP and UDP; the same on all machines. An agent beside a server listens on the next one")
-	f.StringVar(&n.config, "config", "", "YAML file whose keys are the names of these flags; flags given count more")
+	f.Uint16Var(&n.gossipPort, "gossip-port", ports.Gossip, "port of the gossip, TCP and UDP; the same on all machines. An agent beside a server listens on the next one")
+	f.StringVar(&n.config, "config", "", "YAML file whose keys are the names of these flags; a flag wins over its key")
 	f.BoolVar(&n.remoteUpgrade, "remote-upgrade", true, "let holt upgrade replace the binary on this machine")
 	f.StringVar(&n.logLevel, "log-level", "info", "debug, info, warn or error")
 }

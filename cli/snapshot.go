@@ -25,8 +25,8 @@ import (
 
 func newSnapshot() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "snapshot", Short: "Save the cluster's state to a file, look at one, and restore it",
-		Long: "Save the cluster's state to a file, look at one, and restore it.\n\nEach FILE may be s3://BUCKET/NAME.",
+		Use: "snapshot", Short: "Back up the cluster's state to a file, inspect a backup, and restore it",
+		Long: "Back up the cluster's state to a file, inspect a backup, and restore it.\n\nEach FILE may be s3://BUCKET/NAME.",
 		// With both of these cobra refuses an unknown verb; it would print the help and succeed.
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -230,7 +230,7 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 	}
 	kubeconfigFlag(cmd, &kubeconfig)
 	cmd.Flags().StringVar(&keyring, "keyring", "", "file of the key ring of the cluster that sealed the snapshot, if it was another one")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do it")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that the state is to be replaced")
 	s3Flags(cmd, &store)
 	return cmd
 }

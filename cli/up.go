@@ -15,8 +15,8 @@ func newUp() *cobra.Command {
 	var pool string
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Start a cluster on this machine, with network namespaces for hosts",
-		Long: `Start a cluster on this machine, with network namespaces for hosts.
+		Short: "Start a local cluster on this machine, with network namespaces for hosts",
+		Long: `Start a local cluster on this machine, with network namespaces for hosts.
 
 The command returns when every server serves and every agent's Node is Ready. The cluster keeps running;
 holt down removes it with all that belongs to it. If the cluster does not become ready, or the command is

@@ -20,11 +20,11 @@ func newUpgrade() *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "upgrade --to FILE",
-		Short: "Take all servers and nodes to another holt binary",
-		Long: `Take all servers and nodes to another holt binary.
+		Short: "Upgrade or roll back all servers and nodes to another holt binary",
+		Long: `Upgrade or roll back all servers and nodes to another holt binary.
 
 Every machine gets and checks the binary first. Then the followers restart in turn, then the leader, then the nodes.
-Containers keep running. A machine that does not come up goes back to its old binary by itself, and the upgrade
+Containers keep running. A machine that does not come up rolls back to its old binary by itself, and the upgrade
 stops. Run the command again to resume.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -51,7 +51,7 @@ stops. Run the command again to resume.`,
 	f.StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
 	f.StringArrayVar(&files, "to", nil, "`file` of the new binary; once for each architecture")
 	f.IntVar(&o.Parallel, "parallel", 1, "how many nodes restart at once; servers always restart in turn")
-	f.DurationVar(&o.Timeout, "timeout", time.Minute, "time for the new binary to become ready, after which its machine goes back")
+	f.DurationVar(&o.Timeout, "timeout", time.Minute, "time for the new binary to become ready, after which its machine rolls back")
 	f.StringSliceVar(&o.SkipNodes, "skip-node", nil, "nodes to leave out")
 	f.BoolVar(&o.DryRun, "dry-run", false, "send and check the binary, and restart nothing")
 	cmd.AddCommand(&cobra.Command{

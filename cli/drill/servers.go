@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
@@ -27,7 +27,7 @@ const raftTimeout = 2 * time.Second
 // startServers starts a new cluster with the backup's address ranges, and returns a client of each server.
 func startServers(ctx context.Context, h backup.Header, n int) (clients []*client.Client, err error) {
 	c := server.Config{NoControllers: true, NoSites: true, Bind: netip.MustParseAddr("127.0.1.0"), Port: server.DefaultPort,
-		GossipPort: gossip.DefaultPort, HeartbeatTimeout: raftTimeout, ElectionTimeout: raftTimeout, MinVoters: 1, Log: slog.New(slog.DiscardHandler)}
+		GossipPort: ports.Gossip, HeartbeatTimeout: raftTimeout, ElectionTimeout: raftTimeout, MinVoters: 1, Log: slog.New(slog.DiscardHandler)}
 	if err := server.SetRangesOf(&c, h); err != nil {
 		return nil, err
 	}
