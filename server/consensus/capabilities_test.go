@@ -11,7 +11,7 @@ import (
 )
 
 // The gate lets released kinds and the present formats pass unchecked. A build that drops a kind or writes a newer format
-// needs more than that: see docs/operate/upgrade.md.
+// needs more than that: see internal/upgrade/DESIGN.md.
 func TestThisBuildRunsBesideTheRelease(t *testing.T) {
 	this := CapabilitiesOf(fsm.New(kinds.Builtin().Schema(), 0))
 	if len(released.Resources) != 52 || !slices.IsSorted(released.Resources) {

@@ -5,7 +5,7 @@
 //   - The package starts, mounts and writes nothing. Env reads objects through a Source, and files of the pod's volumes.
 //     Spec reads the node's name, devices and security profiles.
 //   - An error means that the container cannot be configured. Kubernetes calls that CreateContainerConfigError.
-//   - By default a container gets no more than under containerd. docs/operate/requirements.md compares the defaults.
+//   - By default a container gets no more than under containerd. docs/operate/requirements.md lists the defaults.
 //
 // The functions may be called concurrently, and do not change their arguments.
 package oci
