@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/types"
-
 	"github.com/holt-project/holt/internal/linux/fdstore"
 )
 
@@ -119,18 +117,6 @@ func (p *Proxy) stop() *Handover {
 	}
 	p.loops, p.relays = nil, nil
 	return h
-}
-
-// statsFor returns new counters, or the counters that inherited connections have begun to use.
-func (p *Proxy) statsFor(name types.NamespacedName) *stats {
-	s := p.inheritedStats[name]
-	if s == nil {
-		s = &stats{name: name}
-	}
-	if p.inheritedStats != nil {
-		p.inheritedStats[name] = s
-	}
-	return s
 }
 
 // take removes the matching elements from a list, and returns them.

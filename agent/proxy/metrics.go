@@ -42,6 +42,18 @@ func (s *stats) connected(after time.Duration) {
 	s.connectTime.Add(int64(after))
 }
 
+// statsFor returns new counters, or the counters that inherited connections have begun to use.
+func (p *Proxy) statsFor(name types.NamespacedName) *stats {
+	s := p.inheritedStats[name]
+	if s == nil {
+		s = &stats{name: name}
+	}
+	if p.inheritedStats != nil {
+		p.inheritedStats[name] = s
+	}
+	return s
+}
+
 // limiter bounds the connections of the node, and keeps room for other Services while one is flooded.
 type limiter struct {
 	limit  int64
