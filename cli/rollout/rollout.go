@@ -7,7 +7,6 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -106,21 +105,6 @@ func (r *rollout) plan(ctx context.Context) (pending []*member, err error) {
 		r.out.Print("with fewer than three servers, the API pauses while a server restarts")
 	}
 	return pending, err
-}
-
-func (r *rollout) stage(ctx context.Context, m *member) error {
-	b := r.Binaries[m.Arch]
-	if m.Staged == b.Sum {
-		return nil
-	}
-	if err := r.retry(ctx, patience, func() error {
-		return r.do(ctx, client.Request{Method: http.MethodPut, Path: m.path(), Query: fmt.Sprintf("sha256=%s&size=%d", b.Sum, b.Size),
-			ContentType: "application/octet-stream", Body: func() (io.ReadCloser, error) { return os.Open(b.Path) }}, nil)
-	}); err != nil {
-		return fmt.Errorf("%s: %w", m, err)
-	}
-	r.out.Printf("%s: has accepted the binary", m)
-	return nil
 }
 
 func (r *rollout) restartAll(ctx context.Context, servers, nodes []*member) error {
