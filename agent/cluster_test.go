@@ -1,24 +1,47 @@
 package agent
 
 import (
-	"slices"
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"sync"
 	"testing"
 
-	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/internal/client"
 )
 
-// A user with the right to write endpoints must not be able to end all agents of the cluster.
-func TestServersAreReadFromWhatTheAPIAdmits(t *testing.T) {
-	number := int32(6443)
-	slice := func(namespace string, ports ...discoveryv1.EndpointPort) *discoveryv1.EndpointSlice {
-		return &discoveryv1.EndpointSlice{Ports: ports, Endpoints: []discoveryv1.Endpoint{{Addresses: []string{"10.0.0.1"}}},
-			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Labels: map[string]string{discoveryv1.LabelServiceName: "kubernetes"}}}
+// Until it has both lists, an agent that was started again does not know what Services there are.
+func TestServicesAreUsedOnlyWhenComplete(t *testing.T) {
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("watch") {
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+			return
+		}
+		_, _ = io.WriteString(w, `{"metadata":{"resourceVersion":"5"},"items":[]}`)
+	}))
+	defer api.Close()
+	c, err := client.New([]string{api.URL}, nil, "test")
+	if err != nil {
+		t.Fatal(err)
 	}
-	got := serverURLs([]*discoveryv1.EndpointSlice{slice(corev1.NamespaceDefault), slice(corev1.NamespaceDefault, discoveryv1.EndpointPort{}),
-		slice(corev1.NamespaceDefault, discoveryv1.EndpointPort{Port: &number}), slice("other", discoveryv1.EndpointPort{Port: &number})})
-	if !slices.Equal(got, []string{"https://10.0.0.1:6443"}) {
-		t.Errorf("servers %q", got)
+	defer c.Close()
+	view := newCluster(&Config{Name: "node", DataDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}, c)
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	complete := make(chan bool, 1)
+	wg.Go(func() {
+		view.feed.Follow(ctx, func([]servicefeed.Entry) { complete <- isClosed(view.slices.Synced()) })
+	})
+	wg.Go(func() { view.services.Run(ctx) })
+	<-view.services.Synced()
+	wg.Go(func() { view.slices.Run(ctx) })
+	if !<-complete {
+		t.Error("a follower got the Services before their endpoints")
 	}
 }

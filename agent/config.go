@@ -11,13 +11,16 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/agent/eviction"
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/shutdown"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/upgrade"
@@ -27,7 +30,7 @@ import (
 type Config struct {
 	// Name is the node's; by default the machine's host name.
 	Name string
-	// DataDir holds images, pods' state and the node's certificate; RunDir what does not outlive a boot.
+	// DataDir holds images, the pods' state and the node's certificate. RunDir holds the files that a reboot may remove.
 	DataDir, RunDir string
 	// NodeIP is the address at which other nodes reach this one.
 	NodeIP netip.Addr
@@ -50,24 +53,24 @@ type Config struct {
 	ImportDir string
 	// Registries is the file of mirrors, credentials and certificates of registries. It need not exist.
 	Registries string
-	// ImageGCHigh and ImageGCLow are how full the disk is, in percent, when unused images begin to be removed, and when
-	// that ends. High at 100 never does. ImageMinAge spares younger images.
+	// Unused images are removed when the disk is ImageGCHigh percent full, until it is ImageGCLow percent full. An
+	// ImageGCHigh of 100 turns that off. Images that are younger than ImageMinAge stay.
 	ImageGCHigh, ImageGCLow int
 	ImageMinAge             time.Duration
 	// CgroupRoot is the cgroup under which pods are.
 	CgroupRoot string
 	// ResolvConf has the resolvers for names outside the cluster.
 	ResolvConf string
-	// AllowedUnsafeSysctls are kernel parameters that pods may set besides the safe ones: names, or beginnings that
-	// end with *.
+	// AllowedUnsafeSysctls are kernel parameters that pods may set besides the safe ones. A name may end with * to
+	// match a prefix.
 	AllowedUnsafeSysctls []string
 	// PodMaxPids limits the processes of each pod; zero or less does not.
 	PodMaxPids int64
-	// Runtimes are programs that run the containers of pods whose RuntimeClass has their name as its handler, such as crun.
+	// Runtimes maps the handler of a RuntimeClass to the path of an OCI runtime, such as crun.
 	Runtimes map[string]string
 	// StaticPods is the folder of the files of static pods. Empty means the folder manifests of DataDir.
 	StaticPods string
-	// Eviction is what the node must not run out of.
+	// Eviction has the thresholds at which pods are evicted.
 	Eviction eviction.Settings
 	// Shutdown is how long pods have to end when the machine goes down.
 	Shutdown shutdown.Periods
@@ -90,11 +93,11 @@ const (
 	DefaultCgroupRoot = "/holt/pods"
 	DefaultResolvConf = "/etc/resolv.conf"
 	DefaultRegistries = "/etc/holt/registries.yaml"
-	// Those of the kubelet.
+	// The kubelet's defaults.
 	DefaultImageGCHigh, DefaultImageGCLow = 85, 80
 	DefaultImageMinAge                    = 2 * time.Minute
-	// StreamPort is where an agent serves logs.
-	StreamPort = 10250
+	// StreamPort is where an agent serves logs, streams and metrics.
+	StreamPort = ports.Kubelet
 )
 
 func (c *Config) validate() error {
@@ -118,7 +121,8 @@ func (c *Config) validate() error {
 	_, err := c.Eviction.Thresholds()
 	_, wrong := node.ParseReserved(c.SystemReserved)
 	c.Overlay = cmp.Or(c.Overlay, network.OverlayAuto)
-	errs = errors.Join(errs, err, wrong, c.Shutdown.Check(), c.Overlay.Validate(), validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
+	errs = errors.Join(errs, err, wrong, c.Shutdown.Check(), c.Overlay.Validate(),
+		validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
 	if len(c.Join) == 0 {
 		errs = errors.Join(errs, errors.New("--join must name at least one server: https://HOST:6443"))
 	}
@@ -138,6 +142,49 @@ func (c *Config) validate() error {
 	return errs
 }
 
+func validateWireGuard(c *Config) error {
+	if c.WireGuardEndpoint == "" {
+		return nil
+	}
+	if !c.WireGuard {
+		return errors.New("--wireguard-endpoint needs --wireguard")
+	}
+	if _, err := wireguard.ParseEndpoint(c.WireGuardEndpoint); err != nil {
+		return fmt.Errorf("--wireguard-endpoint: %w", err)
+	}
+	return nil
+}
+
+func validateExternalIPs(ranges []string) error {
+	for _, text := range ranges {
+		if len(dualstack.ValidPrefixes(text)) == 0 {
+			return fmt.Errorf("--allowed-external-ips: %q is no range: write it like 203.0.113.0/24, or 203.0.113.7/32", text)
+		}
+	}
+	return nil
+}
+
 func (c *Config) data(parts ...string) string {
 	return filepath.Join(append([]string{c.DataDir}, parts...)...)
+}
+
+func (c *Config) staticPodDir() string { return cmp.Or(c.StaticPods, c.data("manifests")) }
+
+// allocatable returns the capacity minus the system's reservation and the eviction thresholds. validate has checked both.
+func (c *Config) allocatable(capacity corev1.ResourceList) corev1.ResourceList {
+	reserved, _ := node.ParseReserved(c.SystemReserved)
+	thresholds, _ := c.Eviction.Thresholds()
+	return node.Allocatable(capacity, reserved, eviction.Kept(thresholds, capacity))
+}
+
+// resources measures the machine. It fails if no CPU or no memory is left for pods.
+func (c *Config) resources() (capacity, allocatable corev1.ResourceList, err error) {
+	if capacity, err = node.Capacity(c.DataDir); err != nil {
+		return nil, nil, err
+	}
+	allocatable = c.allocatable(capacity)
+	if allocatable.Cpu().IsZero() || allocatable.Memory().IsZero() {
+		err = errors.New("--system-reserved and --eviction-hard leave nothing of the node's processors or memory for pods")
+	}
+	return capacity, allocatable, err
 }

@@ -1,49 +1,84 @@
 package agent
 
 import (
-	"cmp"
+	"context"
+	"fmt"
+	"net"
 	"net/http"
 	"net/netip"
 	"strings"
+	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
-	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/scrapeauth"
+	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/streams"
+	"github.com/holt-project/holt/internal/join"
 )
 
-// kubeletHandler serves the agent's port: logs, streams, and the documents that tools read from a kubelet.
-func kubeletHandler(a *agent) http.Handler {
-	return streams.Handler(streams.Config{
-		LogDir: a.data("logs"), Allow: allow, Pods: a.desired.Pods,
-		Metrics: metrics(a.Name, a.pods, a.proxy, a.sites), Probes: probeMetrics(a.pods), Stats: a.health.meter.Handler(),
-		Settings: kubeletSettings(a), Sites: a.sites.AwaitRevision, AuthorizeToken: scrapeauth.New(a.client, a.Name, a.Log).Authorize,
-	}, a.pods, a.Log)
+// shutdownTimeout is how long a stopping agent waits for the requests on its port.
+const shutdownTimeout = 2 * time.Second
+
+// kubeletPort serves logs, streams, metrics, upgrades, and the documents that tools read from a kubelet.
+type kubeletPort struct {
+	listener net.Listener
+	server   *http.Server
+}
+
+// listenKubelet opens the port. Streams end with ctx.
+func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desired, w *workloads, proxy *proxy.Proxy,
+	sites *sites.Sites) (kubeletPort, error) {
+	tls, err := self.identity.ServerTLS()
+	if err != nil {
+		return kubeletPort{}, err
+	}
+	listener, err := net.Listen("tcp", netip.AddrPortFrom(cfg.NodeIP, StreamPort).String())
+	if err != nil {
+		return kubeletPort{}, fmt.Errorf("kubelet port: %w; stop the process that has the port", err)
+	}
+	handler := streams.Handler(streams.Config{
+		LogDir: cfg.data("logs"), Allow: streams.FromServer, Pods: desired.Pods,
+		Metrics: metrics(cfg.Name, w.pods, proxy, sites), Probes: probeMetrics(w.pods), Stats: w.health.meter.Handler(),
+		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision,
+		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize,
+	}, w.pods, cfg.Log)
+	server := streams.NewServer(ctx, withUpgrades(cfg.Upgrades, self.identity.Grant.GossipKey, handler), cfg.Log)
+	server.TLSConfig = tls
+	return kubeletPort{listener, server}, nil
+}
+
+// serve returns after shutdown.
+func (k kubeletPort) serve(context.Context) error { return k.server.ServeTLS(k.listener, "", "") }
+
+func (k kubeletPort) shutdown() {
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+	defer cancel()
+	if err := k.server.Shutdown(ctx); err != nil {
+		_ = k.server.Close() // cuts followed logs
+	}
 }
 
 // kubeletSettings returns the agent's settings that a KubeletConfiguration has a field for.
-func kubeletSettings(a *agent) map[string]any {
+func kubeletSettings(cfg *Config, grant join.Grant) map[string]any {
 	return map[string]any{
 		"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
-		"address": a.NodeIP, "port": StreamPort,
+		"address": cfg.NodeIP, "port": StreamPort,
 		"authentication": map[string]any{"anonymous": map[string]bool{"enabled": false}, "webhook": map[string]bool{"enabled": true}},
-		"clusterDomain":  a.grant.Cluster.Domain, "clusterDNS": []netip.Addr{a.grant.Cluster.DNS}, "resolvConf": a.ResolvConf,
-		"cgroupDriver": "cgroupfs", "cgroupRoot": a.CgroupRoot, "podPidsLimit": a.PodMaxPids,
-		"staticPodPath": cmp.Or(a.StaticPods, a.data("manifests")), "podLogsDir": a.data("logs"),
-		"imageGCHighThresholdPercent": a.ImageGCHigh, "imageGCLowThresholdPercent": a.ImageGCLow,
-		"imageMinimumGCAge":                a.ImageMinAge.String(),
-		"allowedUnsafeSysctls":             a.AllowedUnsafeSysctls,
-		"systemReserved":                   pairs(a.SystemReserved, "="),
-		"evictionHard":                     pairs(a.Eviction.Hard, "<"),
-		"evictionSoft":                     pairs(a.Eviction.Soft, "<"),
-		"evictionSoftGracePeriod":          pairs(a.Eviction.SoftGrace, "="),
-		"evictionMinimumReclaim":           pairs(a.Eviction.MinimumReclaim, "="),
-		"evictionMaxPodGracePeriod":        int(a.Eviction.MaxPodGrace.Seconds()),
-		"evictionPressureTransitionPeriod": a.Eviction.Transition.String(),
-		"shutdownGracePeriod":              a.Shutdown.All.String(),
-		"shutdownGracePeriodCriticalPods":  a.Shutdown.Critical.String(),
+		"clusterDomain":  grant.Cluster.Domain, "clusterDNS": []netip.Addr{grant.Cluster.DNS}, "resolvConf": cfg.ResolvConf,
+		"cgroupDriver": "cgroupfs", "cgroupRoot": cfg.CgroupRoot, "podPidsLimit": cfg.PodMaxPids,
+		"staticPodPath": cfg.staticPodDir(), "podLogsDir": cfg.data("logs"),
+		"imageGCHighThresholdPercent": cfg.ImageGCHigh, "imageGCLowThresholdPercent": cfg.ImageGCLow,
+		"imageMinimumGCAge":                cfg.ImageMinAge.String(),
+		"allowedUnsafeSysctls":             cfg.AllowedUnsafeSysctls,
+		"systemReserved":                   pairs(cfg.SystemReserved, "="),
+		"evictionHard":                     pairs(cfg.Eviction.Hard, "<"),
+		"evictionSoft":                     pairs(cfg.Eviction.Soft, "<"),
+		"evictionSoftGracePeriod":          pairs(cfg.Eviction.SoftGrace, "="),
+		"evictionMinimumReclaim":           pairs(cfg.Eviction.MinimumReclaim, "="),
+		"evictionMaxPodGracePeriod":        int(cfg.Eviction.MaxPodGrace.Seconds()),
+		"evictionPressureTransitionPeriod": cfg.Eviction.Transition.String(),
+		"shutdownGracePeriod":              cfg.Shutdown.All.String(),
+		"shutdownGracePeriodCriticalPods":  cfg.Shutdown.Critical.String(),
 	}
 }
 
@@ -55,18 +90,4 @@ func pairs(list []string, separator string) map[string]string {
 		}
 	}
 	return out
-}
-
-// probeMetrics serves the results of probes.
-func probeMetrics(manager *pods.Manager) http.Handler {
-	total := prometheus.NewDesc("prober_probe_total", "Checks of liveness, readiness and startup probes, by result.",
-		[]string{"namespace", "pod", "pod_uid", "container", "probe_type", "result"}, nil)
-	r := prometheus.NewRegistry()
-	r.MustRegister(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
-		for s, n := range manager.ProbeCounts() {
-			out <- prometheus.MustNewConstMetric(total, prometheus.CounterValue, float64(n),
-				s.Namespace, s.Pod, string(s.UID), s.Container, string(s.Kind), s.Result)
-		}
-	}))
-	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 }

@@ -10,7 +10,10 @@ import (
 	"github.com/holt-project/holt/agent/pods"
 )
 
-// metrics shows what this process takes and how many pods it runs, under the names of Kubernetes' kubelet.
+// maxScrapes bounds the concurrent scrapes of each route.
+const maxScrapes = 4
+
+// metrics serves the resource usage of this process, its number of pods, and the metrics of parts. The names are the kubelet's.
 func metrics(node string, manager *pods.Manager, parts ...prometheus.Collector) http.Handler {
 	r := prometheus.NewRegistry()
 	name := prometheus.NewGauge(prometheus.GaugeOpts{
@@ -25,5 +28,16 @@ func metrics(node string, manager *pods.Manager, parts ...prometheus.Collector) 
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 }
 
-// maxScrapes bounds how many may read the metrics at once.
-const maxScrapes = 4
+// probeMetrics serves the results of probes.
+func probeMetrics(manager *pods.Manager) http.Handler {
+	total := prometheus.NewDesc("prober_probe_total", "Checks of liveness, readiness and startup probes, by result.",
+		[]string{"namespace", "pod", "pod_uid", "container", "probe_type", "result"}, nil)
+	r := prometheus.NewRegistry()
+	r.MustRegister(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
+		for s, n := range manager.ProbeCounts() {
+			out <- prometheus.MustNewConstMetric(total, prometheus.CounterValue, float64(n),
+				s.Namespace, s.Pod, string(s.UID), s.Container, string(s.Kind), s.Result)
+		}
+	}))
+	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
+}

@@ -1,0 +1,81 @@
+package agent
+
+import (
+	"context"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/eviction"
+	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/shutdown"
+	"github.com/holt-project/holt/agent/static"
+	"github.com/holt-project/holt/agent/stats"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/linux/slowness"
+)
+
+// health measures the node, evicts pods when a resource runs out, and ends the pods before the machine shuts down.
+type health struct {
+	meter    *stats.Meter
+	eviction *eviction.Manager
+	shutdown *shutdown.Manager
+	proxy    *proxy.Proxy
+	cpu      slowness.CPU
+	slow     slowness.Condition
+}
+
+func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Manager, images *image.Store,
+	proxy *proxy.Proxy) (*health, error) {
+	meter := stats.New(stats.Config{
+		Node: cfg.Name, Data: cfg.DataDir, Images: cfg.data("images"), Pods: cluster.Pods,
+		// Servers know static pods by their mirrors.
+		Group:  func(pod *corev1.Pod) string { return oci.Group(cfg.CgroupRoot, static.Original(pod)) },
+		Places: func(pod *corev1.Pod) stats.Places { return stats.Places(manager.Places(static.Original(pod))) },
+	}, cfg.Log)
+	evictor, err := eviction.New(cfg.Eviction, eviction.Parts{
+		Meter: meter, Pods: manager, List: cluster.Pods, Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
+		PruneImages: func(ctx context.Context) error {
+			_, err := images.Prune(ctx)
+			return err
+		},
+	}, cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	down := shutdown.New(cfg.Shutdown, shutdown.Parts{
+		Pods: func() shutdown.Pods { return manager }, List: desired.Pods,
+		Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
+	}, cfg.Log)
+	return &health{meter: meter, eviction: evictor, shutdown: down, proxy: proxy}, nil
+}
+
+func (h *health) start(t *tasks) {
+	t.start(h.meter.Run)
+	t.start(h.cpu.Run)
+	t.start(h.eviction.Run)
+	t.start(h.shutdown.Run)
+	t.start(h.shutdown.Follow)
+}
+
+// awaitShutdown waits until the pods have ended, if the machine is shutting down. Otherwise it returns at once.
+func (h *health) awaitShutdown(ctx context.Context) { client.AwaitAll(ctx, h.shutdown.Settled()) }
+
+// admit returns why the node refuses the pod now, or empty strings.
+func (h *health) admit(pod *corev1.Pod) (reason, message string) {
+	if reason, message = h.shutdown.Admit(pod); reason != "" {
+		return reason, message
+	}
+	if reason, message = h.eviction.Admit(pod); reason != "" {
+		return reason, message
+	}
+	return h.proxy.Admit(pod)
+}
+
+// status returns the conditions that the Node reports.
+func (h *health) status() node.Health {
+	return node.Health{Pressures: h.eviction.Conditions(), NotReady: h.shutdown.NotReady(), Slow: h.slow.Message(h.cpu.Delays())}
+}

@@ -1,0 +1,64 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+// moveLogInterval is the pause between two warnings while the agent waits for the certificate of its new address.
+const moveLogInterval = 10 * time.Second
+
+// moveCertificate returns an identity for c.NodeIP in place of id, which has another address. It waits until a server
+// grants it.
+func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers []string) (pki.Identity, error) {
+	before := join.Address(id)
+	holder, err := pki.NewHolder(id)
+	if err != nil {
+		return id, err
+	}
+	tls, err := id.ClientTLS()
+	if err != nil {
+		return id, err
+	}
+	api, err := client.New(servers, tls, c.UserAgent)
+	if err != nil {
+		return id, err
+	}
+	defer api.Close()
+	sign := func(ctx context.Context, csr []byte) ([]byte, error) {
+		return renewed(ctx, api, csr, url.Values{join.RenewAddress: {c.NodeIP.String()}})
+	}
+	save := func(next pki.Identity) error {
+		if join.Address(next) != c.NodeIP {
+			return errors.New("the server is too old to change a node's address: upgrade the servers")
+		}
+		return next.Save(c.data(identityDir))
+	}
+	for warned := (time.Time{}); ; {
+		err := holder.Renew(ctx, sign, save)
+		switch {
+		case err == nil:
+			c.Log.Warn("the node has another address; its certificate has it now", "address", c.NodeIP, "before", before)
+			return holder.Identity(), nil
+		case apierrors.IsBadRequest(err), apierrors.IsForbidden(err), apierrors.IsUnauthorized(err), ctx.Err() != nil:
+			return id, fmt.Errorf("the node had the address %s, and gets no certificate for %s: %w", before, c.NodeIP, err)
+		case time.Since(warned) >= moveLogInterval:
+			warned = time.Now()
+			c.Log.Warn("the node waits for the certificate of its new address; if the servers have moved too, correct --join",
+				"address", c.NodeIP, "before", before, "error", err)
+		}
+		select {
+		case <-time.After(joinRetry):
+		case <-ctx.Done():
+		}
+	}
+}

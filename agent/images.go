@@ -1,0 +1,48 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/image/control"
+)
+
+// openImages opens the image store, and imports the archives of the import folder.
+func openImages(t *tasks, cfg *Config) (*image.Store, error) {
+	images, err := image.Open(cfg.data("images"), image.Options{Registries: cfg.Registries,
+		HighPercent: cfg.ImageGCHigh, LowPercent: cfg.ImageGCLow, MinAge: cfg.ImageMinAge}, cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	t.afterStop(func() { _ = images.Close() }) // it only cancels pulls and unlocks the folder
+	if cfg.ImportDir != "" {
+		if err := images.ImportFolder(t.ctx, cfg.ImportDir); err != nil {
+			cfg.Log.Error("some images could not be imported", "folder", cfg.ImportDir, "error", err)
+		}
+	}
+	return images, nil
+}
+
+// maintainImages starts the garbage collection of images, and serves the socket of holt image.
+func maintainImages(t *tasks, cfg *Config, images *image.Store, warn func(reason, message string)) {
+	t.start(func(ctx context.Context) {
+		images.CollectPeriodically(ctx, func(err error) { warn("FreeDiskSpaceFailed", err.Error()) })
+	})
+	t.startVital("image socket", func(ctx context.Context) error { return control.Serve(ctx, cfg.RunDir, images, cfg.Log) })
+}
+
+// nodeImages returns the largest images for the Node's status, as a kubelet does.
+func nodeImages(images *image.Store) []corev1.ContainerImage {
+	const most = 50
+	all := images.List()
+	slices.SortFunc(all, func(x, y image.Image) int { return cmp.Or(cmp.Compare(y.Size, x.Size), cmp.Compare(x.ID, y.ID)) })
+	var out []corev1.ContainerImage
+	for _, img := range all[:min(len(all), most)] {
+		out = append(out, corev1.ContainerImage{Names: img.Names, SizeBytes: img.Size})
+	}
+	return out
+}

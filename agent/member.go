@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"strconv"
+
+	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/identity"
+	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/agent/serverlist"
+	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+// member is the agent as a member of its cluster.
+type member struct {
+	identity *identity.Identity
+	ips      dualstack.Addrs // the node's address in each IP family of the cluster
+	api      *client.Client
+}
+
+// joinCluster needs a server only if the node has no valid certificate for its address. The caller closes the client.
+func joinCluster(ctx context.Context, cfg *Config) (member, error) {
+	id, err := identity.Open(ctx, identity.Config{Name: cfg.Name, DataDir: cfg.DataDir, Token: cfg.Token, NodeIP: cfg.NodeIP,
+		Join: cfg.Join, UserAgent: "holt-agent/" + cfg.Version, Log: cfg.Log})
+	if err != nil {
+		return member{}, err
+	}
+	ips, err := node.Addresses(cfg.NodeIP, cfg.SecondaryNodeIP, id.Grant.Cluster.ClusterCIDRs())
+	if err != nil {
+		return member{}, err
+	}
+	api, err := id.NewClient()
+	return member{id, ips, api}, err
+}
+
+// startGossip joins the gossip of the servers that the client knows.
+func startGossip(t *tasks, cfg *Config, self member) (*gossip.Pool, error) {
+	pool, err := listenGossip(cfg, self.identity.Grant.GossipKey, slices.Concat(self.identity.Grant.Servers, cfg.Join))
+	if err != nil {
+		return nil, err
+	}
+	t.afterStop(func() { _ = pool.Close() }) // the sockets go with the process
+	peers := func() (addresses []string) {
+		for _, host := range serverlist.Hosts(self.api.Servers()) {
+			addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(int(cfg.GossipPort))))
+		}
+		return addresses
+	}
+	t.start(func(ctx context.Context) { pool.Run(ctx, peers) })
+	return pool, nil
+}
+
+// listenGossip opens the agent's gossip port. Beside a server, the agent takes the next port. It does so also while that
+// server is down, so that the server finds its own port free.
+func listenGossip(cfg *Config, key []byte, servers []string) (*gossip.Pool, error) {
+	config := gossip.Config{Name: gossip.MemberName(pki.RoleAgent, cfg.Name), Address: cfg.NodeIP.String(),
+		Port: cmp.Or(int(cfg.GossipPort), ports.Gossip), Key: key}
+	if !slices.Contains(serverlist.Hosts(servers), config.Address) {
+		pool, err := gossip.Start(config, cfg.Log)
+		if err == nil {
+			return pool, nil
+		}
+		cfg.Log.Warn("the gossip port cannot be opened; the agent tries the next one", "error", err)
+	}
+	config.Port++
+	return gossip.Start(config, cfg.Log)
+}
+
+// followServers keeps the client's servers up to date.
+func followServers(t *tasks, cfg *Config, self member, pool *gossip.Pool, feed *servicefeed.Feed) {
+	changed, apiService := newSignal(), types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}
+	t.start(func(ctx context.Context) { feed.Follow(ctx, func([]servicefeed.Entry) { changed.raise() }) })
+	t.start(func(ctx context.Context) {
+		serverlist.Follow(ctx, serverlist.Config{NodeIP: cfg.NodeIP, Stored: self.identity.Grant.Servers, Join: cfg.Join,
+			Endpoints: func() []*discoveryv1.EndpointSlice { return feed.Get(apiService).Slices }, EndpointsChanged: changed,
+			Gossip: pool, Use: self.api.SetServers, Save: self.identity.SaveServers,
+		}, cfg.Log)
+	})
+}

@@ -1,0 +1,24 @@
+package network
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/network/wireguard"
+	"github.com/holt-project/holt/internal/dualstack"
+)
+
+// PeersOf returns the registered Nodes as peers for SetPeers, sorted by name.
+func PeersOf(nodes []*corev1.Node) []Peer {
+	var peers []Peer
+	for _, n := range nodes {
+		if ips, subnets := dualstack.NodeAddrs(n), dualstack.PodSubnets(n); len(ips) > 0 && len(subnets) > 0 {
+			peers = append(peers, Peer{Node: n.Name, NodeIPs: ips, PodCIDRs: subnets,
+				Overlay: Overlay(n.Annotations[OverlayAnnotation]), WireGuard: n.Annotations[wireguard.Annotation]})
+		}
+	}
+	slices.SortFunc(peers, func(x, y Peer) int { return cmp.Compare(x.Node, y.Node) })
+	return peers
+}

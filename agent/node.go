@@ -1,0 +1,87 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/agent/network/wireguard"
+	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/internal/client"
+	fencing "github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/join"
+)
+
+// registration is the agent's Node at the start.
+type registration struct {
+	config       node.Config        // without Health, which needs the pods
+	podCIDR      string             // the first subnet, as the Node has it
+	subnets      dualstack.Prefixes // of this node's pods
+	wireGuardKey wireguard.Key      // zero without WireGuard
+}
+
+// register creates or updates the Node. Without a server, it uses the Node that the previous agent saved.
+func register(ctx context.Context, cfg *Config, self member, gossipPort string) (registration, error) {
+	key, published, err := loadWireGuard(cfg, self.ips[0])
+	if err != nil {
+		return registration{}, err
+	}
+	config := node.Config{Name: cfg.Name, IPs: self.ips, StreamPort: StreamPort, DataDir: cfg.DataDir, Version: cfg.Version,
+		Allocatable: cfg.allocatable,
+		Annotations: map[string]string{
+			localvolume.PathAnnotation: cfg.data("volumes"),
+			fencing.Annotation:         fencing.Version,
+			wireguard.Annotation:       published.String(),
+			network.OverlayAnnotation:  string(cfg.Overlay),
+			gossip.PortAnnotation:      gossipPort,
+			proxy.TunnelAnnotation:     proxy.TunnelID(self.identity.Grant.GossipKey),
+		}}
+	// If the Node has another address and an agent of this name answers there, this data folder is a copy.
+	checkOriginal := func(n *corev1.Node) error {
+		addresses := dualstack.NodeAddrs(n)
+		if len(addresses) == 0 || addresses[0] == cfg.NodeIP {
+			return nil
+		}
+		return join.CheckOriginal(ctx, self.identity.Identity(), cfg.DataDir, netip.AddrPortFrom(addresses[0], StreamPort))
+	}
+	n, err := node.New(config, node.Via(self.api), cfg.Log).RegisterOrResume(ctx, cfg.data("node.json"), checkOriginal)
+	if err != nil {
+		return registration{}, err
+	}
+	return registration{config, n.Spec.PodCIDR, dualstack.PodSubnets(n), key}, nil
+}
+
+// loadWireGuard returns the agent's private key, and the identity that its Node publishes. Both are zero without WireGuard.
+func loadWireGuard(cfg *Config, nodeIP netip.Addr) (key wireguard.Key, id wireguard.Identity, err error) {
+	if !cfg.WireGuard {
+		return key, id, nil
+	}
+	if key, err = wireguard.LoadKey(cfg.data("network", "wireguard.key")); err != nil {
+		return key, id, err
+	}
+	id.PublicKey = key.PublicKey()
+	id.Endpoint, err = wireguard.ParseEndpoint(cmp.Or(cfg.WireGuardEndpoint, nodeIP.String()))
+	return key, id, err
+}
+
+// reportNode waits until the Nodes are listed, and calls Config.Ready. Then it keeps the Node's status until ctx ends.
+func reportNode(ctx context.Context, cfg *Config, r registration, cluster *cluster, health func() node.Health, images *image.Store) {
+	if !client.AwaitAll(ctx, cluster.nodes.Synced()) {
+		return
+	}
+	cfg.Log.Info("the node is registered", "node", cfg.Name, "pods", r.podCIDR)
+	if cfg.Ready != nil {
+		cfg.Ready()
+	}
+	r.config.Health = health
+	registrar := node.New(r.config, node.Via(cluster.api), cfg.Log)
+	registrar.Keep(ctx, cluster.wake.nodeStatus, cluster.ownNode, func() []corev1.ContainerImage { return nodeImages(images) })
+}

@@ -1,0 +1,64 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+// aloneAfter is how long a node that was registered before waits for a server. Then it starts without one.
+const aloneAfter = 3 * time.Second
+
+// RegisterOrResume registers the Node and saves it in file. If no server answers, it returns the saved Node instead, because
+// static pods and running pods need no server. A node without the file waits until ctx ends. check may refuse the Node.
+func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check func(*corev1.Node) error) (*corev1.Node, error) {
+	before, err := readSaved(file)
+	if err != nil {
+		return nil, err
+	}
+	waiting, cancel := ctx, context.CancelFunc(func() {})
+	if before != nil {
+		waiting, cancel = context.WithTimeout(ctx, aloneAfter)
+	}
+	defer cancel()
+	n, err := r.Register(waiting)
+	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		r.log.Warn("no server answers; the node goes on as it was registered last", "pods", before.Spec.PodCIDR)
+		return before, check(before)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := check(n); err != nil {
+		return nil, err
+	}
+	data, err := json.Marshal(n)
+	if err != nil {
+		return nil, err
+	}
+	return n, datadir.WriteFile(file, data)
+}
+
+// readSaved returns nil if the file does not exist.
+func readSaved(file string) (*corev1.Node, error) {
+	data, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	n := &corev1.Node{}
+	if err == nil {
+		err = json.Unmarshal(data, n)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w; remove that one file, which the agent writes again", file, err)
+	}
+	return n, nil
+}

@@ -1,0 +1,62 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/node"
+)
+
+// servers has one Node. With a nil Node no server answers.
+type servers struct {
+	node.API
+	node *corev1.Node
+}
+
+func (s servers) Get(context.Context, string) (*corev1.Node, error) {
+	if s.node == nil {
+		return nil, errors.New("connection refused")
+	}
+	return s.node.DeepCopy(), nil
+}
+
+func (servers) Update(context.Context, *corev1.Node) error { return nil }
+
+func TestOnlyARegisteredNodeStartsWithoutServers(t *testing.T) {
+	file, errCopy := filepath.Join(t.TempDir(), "node.json"), errors.New("the node is a copy")
+	synctest.Test(t, func(t *testing.T) {
+		for _, step := range []struct {
+			name, served string // the Node's subnet in the API; empty without a server
+			check        error
+			subnet       string
+			err          error
+			takes        time.Duration
+		}{
+			{name: "the first start waits", err: context.DeadlineExceeded, takes: time.Minute},
+			{name: "a server answers", served: "10.1.0.0/24", subnet: "10.1.0.0/24"},
+			{name: "a refused Node is not saved", served: "10.2.0.0/24", check: errCopy, err: errCopy},
+			{name: "a later start resumes", subnet: "10.1.0.0/24", takes: 3 * time.Second},
+			{name: "the saved Node is checked too", check: errCopy, err: errCopy, takes: 3 * time.Second},
+		} {
+			var api servers
+			if step.served != "" {
+				api.node = &corev1.Node{Spec: corev1.NodeSpec{PodCIDR: step.served}}
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			began := time.Now()
+			registrar := node.New(node.Config{Name: "a"}, api, slog.New(slog.DiscardHandler))
+			n, err := registrar.RegisterOrResume(ctx, file, func(*corev1.Node) error { return step.check })
+			cancel()
+			if !errors.Is(err, step.err) || err == nil && n.Spec.PodCIDR != step.subnet || time.Since(began) != step.takes {
+				t.Errorf("%s: got %v, %v after %s", step.name, n, err, time.Since(began))
+			}
+		}
+	})
+}

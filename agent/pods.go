@@ -1,0 +1,139 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/dns"
+	"github.com/holt-project/holt/agent/fence"
+	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/agent/shim/binary"
+	fencing "github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+// workloads is the pod manager, with the two parts that decide whether a pod may run.
+type workloads struct {
+	pods   *pods.Manager
+	fence  *fence.Fence
+	health *health
+}
+
+// newWorkloads makes its three parts together, because they form two cycles. The manager asks the fence for permits, and
+// the fence renews them through the manager. The manager asks health to admit a pod, and health ends pods through the manager.
+// The closures that close the cycles are not called before start.
+func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster, desired *desired, images *image.Store,
+	traffic *traffic) (*workloads, error) {
+	config, err := podsConfig(cfg, self)
+	if err != nil {
+		return nil, err
+	}
+	var manager *pods.Manager
+	var health *health
+	renew := func(ctx context.Context, uid types.UID, until time.Duration) error {
+		return manager.Renew(ctx, uid, until)
+	}
+	admit := func(pod *corev1.Pod) (reason, message string) { return health.admit(pod) }
+
+	permits := newFence(cluster, pool, renew)
+	manager = pods.New(config, pods.Parts{Cluster: desired, Sources: desired, Synced: desired.synced,
+		RuntimeHandler: cluster.RuntimeHandler, Certificates: cluster.API, Node: nodeSource{cluster},
+		Images: image.Importing{Store: images, Folder: cfg.ImportDir}, Users: images,
+		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit,
+	}, cfg.Log)
+	health, err = newHealth(cfg, cluster, desired, manager, images, traffic.proxy)
+	return &workloads{manager, permits, health}, err
+}
+
+// start runs the desired pods, and serves the socket by which the machine announces its shutdown.
+func (w *workloads) start(t *tasks, runDir string, cluster *cluster, desired *desired) {
+	t.start(func(ctx context.Context) {
+		onChange(ctx, cluster.wake.pods, 0, func() {
+			w.pods.Sync()
+			cluster.wake.hostPorts.raise()
+		})
+	})
+	t.startVital("pod manager", w.pods.Run)
+	t.startVital("shutdown socket", func(ctx context.Context) error { return w.health.shutdown.Serve(ctx, runDir) })
+	desired.start(t)
+	t.start(w.fence.Run)
+}
+
+// podsConfig writes the shim's binary into the data folder, and measures the machine.
+func podsConfig(cfg *Config, self member) (pods.Config, error) {
+	shim, err := binary.WriteOut(cfg.data("bin"))
+	if err != nil {
+		return pods.Config{}, err
+	}
+	noSeccomp := binary.Check()
+	if noSeccomp != nil {
+		cfg.Log.Warn("containers are less confined", "error", noSeccomp)
+	}
+	// A new Node has no status yet, so the machine is measured here.
+	capacity, allocatable, err := cfg.resources()
+	if err != nil {
+		return pods.Config{}, err
+	}
+	sysctls, err := oci.NewSysctls(cfg.AllowedUnsafeSysctls)
+	if err != nil {
+		return pods.Config{}, fmt.Errorf("--allowed-unsafe-sysctls: %w", err)
+	}
+	reserved, err := node.ParseReserved(cfg.SystemReserved)
+	if err != nil {
+		return pods.Config{}, err
+	}
+	granted := self.identity.Grant.Cluster
+	return pods.Config{
+		Sysctls: sysctls, PodPids: cfg.PodMaxPids, Runtimes: cfg.Runtimes, NoSeccomp: noSeccomp,
+		NodeIPs: self.ips, RunDir: cfg.RunDir, DataDir: cfg.DataDir, LogDir: cfg.data("logs"), CgroupRoot: cfg.CgroupRoot,
+		ShimBinary: shim, ClusterDomain: granted.Domain, Capacity: capacity, Allocatable: allocatable,
+		Resolv: podResolv(cfg.ResolvConf, granted.Domain, granted.DNS),
+		// The limit lies above allocatable by the hard eviction threshold, so pods are evicted before the kernel kills one.
+		MemoryLimit: capacity.Memory().Value() - reserved.Memory().Value(),
+		// The parent of another root belongs to the administrator or to a local cluster.
+		OwnsCgroupParent: cfg.CgroupRoot == DefaultCgroupRoot,
+	}, nil
+}
+
+// podResolv returns a function that makes a pod's resolv.conf. It reads the machine's file for each pod.
+func podResolv(hostFile, domain string, server netip.Addr) func(*corev1.Pod) (string, error) {
+	return func(pod *corev1.Pod) (string, error) {
+		host, err := os.ReadFile(hostFile)
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return "", err
+		}
+		return dns.PodResolv(pod, dns.PodConfig{Domain: domain, Servers: []netip.Addr{server}, Host: string(host)})
+	}
+}
+
+// newFence makes the fence of this node's pods. It also makes this node a witness for other nodes.
+func newFence(c *cluster, pool *gossip.Pool, renew func(context.Context, types.UID, time.Duration) error) *fence.Fence {
+	cached := func(name string) *corev1.Node { return c.nodes.Get("", name) }
+	pool.Answer(func(claim string) bool { return fencing.Testify(claim, cached) })
+	return fence.New(fence.Config{
+		Name: c.node, Node: c.readNode, UpdateNode: node.Via(c.api).Update, Pod: c.readPod,
+		Pods: c.Pods, Nodes: c.nodes.List, Cached: cached, Synced: []<-chan struct{}{c.pods.Synced(), c.nodes.Synced()},
+		Confirm: func(ctx context.Context, witness, claim string) bool {
+			return pool.Confirm(ctx, gossip.MemberName(pki.RoleAgent, witness), claim)
+		},
+		Renew: renew, Now: fence.SinceBoot,
+	}, c.log)
+}
+
+// nodeSource implements pods.NodeSource.
+type nodeSource struct{ cluster *cluster }
+
+func (s nodeSource) Cached() *corev1.Node { return s.cluster.ownNode() }
+
+func (s nodeSource) Read(ctx context.Context) (*corev1.Node, error) { return s.cluster.readNode(ctx) }

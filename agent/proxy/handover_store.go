@@ -1,0 +1,40 @@
+package proxy
+
+import (
+	"log/slog"
+	"os"
+
+	"github.com/holt-project/holt/internal/linux/fdstore"
+)
+
+// bundleName is the name of the proxy's sockets in the file descriptor store. It passes between releases.
+const bundleName = "proxy"
+
+// CloseAndStore ends the proxy, and stores its sockets for the next agent. Without a next agent they are reset.
+func (p *Proxy) CloseAndStore() {
+	bundle := p.HandOver()
+	defer bundle.Close()
+	if err := fdstore.PutBundle(bundleName, bundle); err != nil {
+		p.log.Warn("connections to Services cannot be kept for the next agent", "error", err)
+	}
+}
+
+// TakeStored removes the earlier proxy's sockets from the files of fdstore.Take, and returns them. It returns nil if there
+// are none, or if they cannot be read.
+func TakeStored(files map[string]*os.File, log *slog.Logger) (h *Handover) {
+	file := files[bundleName]
+	if file == nil {
+		return nil
+	}
+	delete(files, bundleName)
+	bundle, err := fdstore.OpenBundle(file)
+	if err == nil {
+		h, err = ParseHandover(bundle)
+	}
+	if err != nil {
+		log.Warn("the earlier agent's connections to Services are reset", "error", err)
+		return nil
+	}
+	log.Info("connections to Services are taken over", "tcp", len(h.Conns), "udp", len(h.Sessions))
+	return h
+}

@@ -1,0 +1,5 @@
+// Package serverlist keeps the servers of an agent's API client up to date, and stores them for the next start.
+//
+// The client prefers the endpoints of the Service default/kubernetes. After them come the servers that gossip knows, the
+// servers of the grant, and those of --join. Only the endpoints are stored, and a server on the agent's own machine.
+package serverlist

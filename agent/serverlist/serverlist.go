@@ -1,0 +1,122 @@
+package serverlist
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+
+	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/pki"
+)
+
+// Gossip knows the live members. *gossip.Pool implements it.
+type Gossip interface {
+	Hosts(role string) []string
+	Changed() <-chan struct{}
+}
+
+// Config says where the servers come from, and where they go. Servers are base URLs.
+type Config struct {
+	NodeIP netip.Addr
+	// Stored are the servers that the previous agent saved, or that the join granted. Join are the servers of --join.
+	Stored, Join []string
+	// Endpoints returns the slices of the Service default/kubernetes. EndpointsChanged yields when they may have changed.
+	Endpoints        func() []*discoveryv1.EndpointSlice
+	EndpointsChanged <-chan struct{}
+	// Gossip finds a server that has moved, because that server joins the agents of its Nodes.
+	Gossip Gossip
+	// Use gives the servers to the client, and Save stores them for the next start.
+	Use  func([]string)
+	Save func([]string) error
+}
+
+// Follow calls Use and Save after each change, until ctx ends.
+func Follow(ctx context.Context, c Config, log *slog.Logger) {
+	// A server on this machine stays stored while it is down, so that the next agent leaves its gossip port free.
+	local := slices.DeleteFunc(slices.Clone(c.Stored), func(url string) bool { return hostOf(url) != c.NodeIP.String() })
+	for stored := c.Stored; ; {
+		membersChanged := c.Gossip.Changed()
+		listed, gossiped := serverURLs(c.Endpoints()), serversAt(c.Gossip.Hosts(pki.RoleServer), stored)
+		c.Use(appendMissing(listed, slices.Concat(gossiped, c.Stored, c.Join))) // a server that is down may return
+		if live := appendMissing(listed, local); len(listed) > 0 && !slices.Equal(live, stored) {
+			stored = live
+			if err := c.Save(stored); err != nil {
+				log.Warn("the servers' addresses could not be stored; the next start knows only the former ones", "error", err)
+			}
+		}
+		select {
+		case <-c.EndpointsChanged:
+		case <-membersChanged:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// appendMissing returns a copy of urls, with the elements of more that it lacks.
+func appendMissing(urls, more []string) []string {
+	all := slices.Clone(urls)
+	for _, url := range more {
+		if !slices.Contains(all, url) {
+			all = append(all, url)
+		}
+	}
+	return all
+}
+
+// serverURLs returns the endpoints of the Service default/kubernetes as URLs.
+func serverURLs(endpoints []*discoveryv1.EndpointSlice) []string {
+	var urls []string
+	for _, s := range endpoints {
+		if s.Namespace != metav1.NamespaceDefault || s.Labels[discoveryv1.LabelServiceName] != "kubernetes" ||
+			len(s.Ports) == 0 || s.Ports[0].Port == nil { // users may write slices too, and ports without a number
+			continue
+		}
+		for _, e := range s.Endpoints {
+			urls = append(urls, "https://"+net.JoinHostPort(e.Addresses[0], fmt.Sprint(*s.Ports[0].Port)))
+		}
+	}
+	return urls
+}
+
+// serversAt returns the URLs of servers at the hosts, with the port of the first known server.
+func serversAt(hosts, known []string) []string {
+	if len(known) == 0 {
+		return nil
+	}
+	first, err := url.Parse(known[0])
+	if err != nil {
+		return nil
+	}
+	var urls []string
+	for _, host := range hosts {
+		urls = append(urls, "https://"+net.JoinHostPort(host, first.Port()))
+	}
+	return urls
+}
+
+// Hosts returns the host of each valid URL.
+func Hosts(urls []string) []string {
+	var hosts []string
+	for _, url := range urls {
+		if host := hostOf(url); host != "" {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
+// hostOf returns "" for an invalid URL.
+func hostOf(base string) string {
+	u, err := url.Parse(base)
+	if err != nil {
+		return ""
+	}
+	return u.Hostname()
+}

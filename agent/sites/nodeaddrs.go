@@ -1,0 +1,56 @@
+package sites
+
+import (
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/dualstack"
+)
+
+// IsNodeAddr returns a Guard.IsNode for the given Nodes and this machine.
+func IsNodeAddr(nodes func() []*corev1.Node) func(netip.Addr) bool {
+	return (&nodeAddrSet{nodes: nodes}).contains
+}
+
+// nodeAddrSet knows the addresses of all nodes and of this machine's interfaces. It lists them at most once a second.
+type nodeAddrSet struct {
+	nodes func() []*corev1.Node
+
+	mu     sync.Mutex
+	addrs  map[netip.Addr]bool
+	listed time.Time
+}
+
+// contains answers true if the interfaces cannot be listed, because the caller then refuses the address.
+func (m *nodeAddrSet) contains(addr netip.Addr) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if time.Since(m.listed) < time.Second {
+		return m.addrs[addr]
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		return true
+	}
+	m.addrs, m.listed = map[netip.Addr]bool{}, time.Now()
+	for _, a := range own {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			m.addrs[p.Addr()] = true
+		}
+	}
+	for _, n := range m.nodes() {
+		for _, subnet := range dualstack.PodSubnets(n) {
+			m.addrs[subnet.Addr()] = true // the node's address towards its pods
+		}
+		for _, a := range n.Status.Addresses {
+			if ip, err := netip.ParseAddr(a.Address); err == nil {
+				m.addrs[ip] = true
+			}
+		}
+	}
+	return m.addrs[addr]
+}

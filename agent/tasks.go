@@ -1,0 +1,129 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/internal/client"
+)
+
+// settle is how long onChange waits for further changes, so that a burst causes one update.
+const settle = 5 * time.Millisecond
+
+// tasks owns the goroutines of an agent, and the parts that must be closed after them. Only run calls its methods.
+type tasks struct {
+	// ctx is the context of all tasks. It ends after the stop request, by as much as beforeStop takes.
+	ctx         context.Context
+	cancel      context.CancelFunc
+	stopRequest <-chan struct{}
+	delayStop   func() bool // keeps the stop request from cancelling ctx; false if it is too late
+
+	group   sync.WaitGroup
+	failed  chan error // holds the first failure
+	closers []func()
+}
+
+// newTasks takes the end of parent as the request to stop.
+func newTasks(parent context.Context) *tasks {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
+	return &tasks{ctx: ctx, cancel: cancel, stopRequest: parent.Done(), delayStop: context.AfterFunc(parent, cancel),
+		failed: make(chan error, 1)}
+}
+
+// start runs a task that cannot fail.
+func (t *tasks) start(task func(context.Context)) { t.group.Go(func() { task(t.ctx) }) }
+
+// startVital runs a task whose failure ends the agent. The agent's error begins with the name.
+func (t *tasks) startVital(name string, task func(context.Context) error) {
+	t.start(func(ctx context.Context) {
+		if err := task(ctx); err != nil && ctx.Err() == nil {
+			select {
+			case t.failed <- fmt.Errorf("%s: %w", name, err):
+			default:
+			}
+		}
+	})
+}
+
+// beforeStop runs prepare after the stop request, while all tasks still work. An earlier request has cancelled them at once.
+func (t *tasks) beforeStop(prepare func(context.Context)) {
+	if !t.delayStop() {
+		return
+	}
+	t.start(func(ctx context.Context) {
+		defer t.cancel()
+		if client.AwaitAll(ctx, t.stopRequest) {
+			prepare(ctx)
+		}
+	})
+}
+
+// afterStop has close call f when all tasks have returned. The last f is called first.
+func (t *tasks) afterStop(f func()) { t.closers = append(t.closers, f) }
+
+// wait returns the first failure of a vital task, or nil when the tasks are cancelled.
+func (t *tasks) wait() error {
+	select {
+	case <-t.ctx.Done():
+		return nil
+	case err := <-t.failed:
+		return err
+	}
+}
+
+// close cancels the tasks, waits for them, and calls the functions of afterStop.
+func (t *tasks) close() {
+	t.delayStop() // releases the parent
+	t.cancel()
+	t.group.Wait()
+	for _, f := range slices.Backward(t.closers) {
+		f()
+	}
+}
+
+// signal wakes one goroutine; several signals before it wakes count as one.
+type signal chan struct{}
+
+func newSignal() signal { return make(chan struct{}, 1) }
+
+func (s signal) raise() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// onChange calls update after each burst of changes until ctx ends. It also calls update every interval, unless that is zero.
+func onChange(ctx context.Context, changes signal, interval time.Duration, update func()) {
+	var tick <-chan time.Time
+	if interval > 0 {
+		t := time.NewTicker(interval)
+		defer t.Stop()
+		tick = t.C
+	}
+	for {
+		select {
+		case <-changes:
+			select {
+			case <-time.After(settle):
+			case <-ctx.Done():
+			}
+		case <-tick:
+		case <-ctx.Done():
+			return
+		}
+		update()
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

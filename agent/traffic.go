@@ -1,0 +1,101 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"time"
+
+	"github.com/holt-project/holt/agent/announcer"
+	"github.com/holt-project/holt/agent/dns"
+	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/agent/networkpolicy"
+	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/proxy/sctp"
+	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/agent/sites"
+	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/linux/memory"
+)
+
+// dnsSettingsWait is short, because older servers never give the settings.
+const dnsSettingsWait = time.Second
+
+// traffic has the parts that carry the packets of pods and Services. feeds.go keeps them up to date.
+type traffic struct {
+	network  *network.Network
+	policies *networkpolicy.Enforcer
+	dns      *dns.Server
+	proxy    *proxy.Proxy
+}
+
+// openTraffic sets up the node's network, and starts the proxy with the DNS server behind it. It takes the proxy's sockets
+// out of inherited.
+func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cluster, policies *networkpolicy.Enforcer,
+	inherited map[string]*os.File) (*traffic, error) {
+	granted, allPods := self.identity.Grant.Cluster, self.identity.Grant.Cluster.ClusterCIDRs()
+	handover := proxy.TakeStored(inherited, cfg.Log)
+	defer handover.Close()
+	podNet, err := network.Setup(t.ctx, network.Config{Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets,
+		ClusterCIDRs: allPods, ServiceCIDRs: granted.ServiceCIDRs(), StateDir: cfg.data("network"), Overlay: cfg.Overlay,
+		Inherit: handover != nil, WireGuardKey: r.wireGuardKey, AddressesChanged: cluster.wake.hostPorts.raise, Warn: cluster.warn,
+	}, cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	t.afterStop(podNet.Close)
+	names := dns.New(dns.Config{Addr: granted.DNS, Domain: granted.Domain, SettingsWait: dnsSettingsWait, ResolvConf: cfg.ResolvConf,
+		Internal: func(addr netip.Addr) bool { return allPods.Contains(addr) || podNet.ServiceRanges().Contains(addr) },
+	}, cfg.Log)
+	nat := sctp.New(sctp.Config{PodCIDRs: r.subnets, Transact: podNet.Transact})
+	podNet.KeepTable("holt-sctp", nat.Ensure)
+	relay, err := proxy.Start(proxy.Config{
+		Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets, ClusterCIDRs: allPods, ServiceRanges: podNet.ServiceRanges,
+		Nodes: cluster.nodes.List, Secret: self.identity.Grant.GossipKey, Inherited: handover,
+		Permits: policies.Permits, Changed: policies.SetDestination,
+		Interceptor: podNet, Translate: nat.Set, DNS: names, DNSAddr: netip.AddrPortFrom(granted.DNS, ports.DNS),
+	}, cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	t.afterStop(relay.CloseAndStore)
+	return &traffic{podNet, policies, names, relay}, nil
+}
+
+// newSites makes the server of Ingresses and Gateways. It takes the sockets that openTraffic has left in inherited.
+func newSites(cfg *Config, self member, cluster *cluster, desired *desired, tr *traffic, inherited map[string]*os.File) *sites.Sites {
+	return sites.New(sites.Config{
+		NodeName: cfg.Name, API: self.api, Services: cluster.feed, Pods: desired.Pods, Node: cluster.ownNode,
+		Synced: []<-chan struct{}{desired.synced, cluster.nodes.Synced(), tr.policies.Ready()},
+		Guard: sites.Guard{
+			IsPod:     self.identity.Grant.Cluster.ClusterCIDRs().Contains,
+			IsService: func(addr netip.Addr) bool { return tr.network.ServiceRanges().Contains(addr) },
+			IsNode:    sites.IsNodeAddr(cluster.nodes.List),
+			Lookup:    net.DefaultResolver.LookupNetIP,
+		},
+		Inherited: inherited,
+		Listen:    func(port uint16) (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", port)) },
+		Intercept: tr.proxy.UpdateLocal,
+		Permits:   tr.policies.PermitsSite,
+		Dial:      new(net.Dialer).DialContext,
+		Warn:      cluster.warn,
+		AccessLog: os.Stdout, Log: cfg.Log, TuneMemory: memory.ForProxy().Run,
+	})
+}
+
+// startAnnouncer makes the node compete for the addresses of load balancers.
+func startAnnouncer(t *tasks, cfg *Config, c *cluster) {
+	a := announcer.New(announcer.Config{Node: cfg.Name, Nodes: c.nodes.List, Own: c.ownNode, Record: c.events.Record,
+		Restarting: func() bool { return cfg.upgradeDowntime() > 0 },
+		Check: func(ctx context.Context) error {
+			_, err := c.api.Fetch(ctx, "/readyz")
+			return err
+		},
+	}, cfg.Log)
+	t.start(a.Run)
+	t.start(func(ctx context.Context) {
+		c.feed.Follow(ctx, func(changed []servicefeed.Entry) { a.Update(ctx, changed) })
+	})
+}
