@@ -14,9 +14,6 @@ import (
 	"github.com/holt-project/holt/server/auth/tokens"
 )
 
-// Issuer is the issuer of service account tokens: the API, by the name that pods use.
-const Issuer = "https://kubernetes.default.svc." + Domain
-
 // tokenAnswers answers TokenRequests and TokenReviews.
 func tokenAnswers(issuer *tokens.Authority, reader *tokens.Authenticator) map[schema.GroupVersionKind]api.Answer {
 	v1 := authenticationv1.SchemeGroupVersion

@@ -2,57 +2,14 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 
-	"k8s.io/apimachinery/pkg/util/validation"
-
-	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/listener"
-	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/overview"
 	"github.com/holt-project/holt/server/virtualip"
 )
-
-func (c *Config) validateClientAddresses() error {
-	var errs error
-	if ip := c.VirtualIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() != c.Bind.Is4() || ip == c.Bind) {
-		errs = fmt.Errorf("--virtual-ip %s: it must be an unused address in the network of --bind", ip)
-	}
-	for _, name := range c.TLSSANs {
-		if _, err := netip.ParseAddr(name); err != nil && len(validation.IsDNS1123Subdomain(name)) > 0 {
-			errs = errors.Join(errs, fmt.Errorf("--tls-san %q: it must be an IP address or a DNS name in lower case, without scheme and port", name))
-		}
-	}
-	return errs
-}
-
-// clientURL is the URL in the kubeconfig's default context.
-func (c *Config) clientURL() string {
-	if c.VirtualIP.IsValid() {
-		return "https://" + netip.AddrPortFrom(c.VirtualIP, c.Port).String()
-	}
-	return c.url()
-}
-
-// subject has all names and addresses under which clients reach this server.
-func (c *Config) subject() pki.Subject {
-	s := membership.ServerSubject(c.Name, c.Bind, c.serviceAddress(KubernetesAddress))
-	if c.VirtualIP.IsValid() {
-		s.IPs = append(s.IPs, c.VirtualIP.AsSlice())
-	}
-	for _, name := range c.TLSSANs {
-		if ip, err := netip.ParseAddr(name); err == nil {
-			s.IPs = append(s.IPs, ip.AsSlice())
-		} else {
-			s.DNS = append(s.DNS, name)
-		}
-	}
-	return s
-}
 
 // virtualIP is empty until open has succeeded, which precedes the first request.
 type virtualIP struct{ address *virtualip.Address }

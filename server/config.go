@@ -1,24 +1,22 @@
 package server
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/validation"
-
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/backup/s3"
-	"github.com/holt-project/holt/server/keyring"
+	"github.com/holt-project/holt/server/controllers/portclaim"
+	"github.com/holt-project/holt/server/membership"
 )
 
 // Config describes a server. Its keys are those of the configuration file and the flags of holt server.
@@ -27,8 +25,8 @@ type Config struct {
 	Name string
 	// DataDir holds everything that the server keeps.
 	DataDir string
-	// Keyring is the file of the keys with which DataDir is encrypted; empty stands for keyring.File in DataDir. Elsewhere,
-	// for example on a memory disk that a manager of secrets fills, a stolen DataDir tells nothing.
+	// Keyring is the file of the keys that encrypt DataDir; by default keyring.File in DataDir. If the file is elsewhere,
+	// for example on a tmpfs that a secret manager fills, a stolen DataDir cannot be decrypted.
 	Keyring string
 	// Bind is the address at which clients and other nodes reach the server.
 	Bind netip.Addr
@@ -63,11 +61,11 @@ type Config struct {
 	S3             s3.Config
 	// Version is that of the binary.
 	Version string
-	// HeartbeatTimeout is how long a server goes without word from the leader before it stands for election;
-	// ElectionTimeout how long it then waits for votes, at least as long. The servers should agree on them. Both are
-	// lower bounds, and grow after a false alarm.
+	// HeartbeatTimeout is how long a server waits for a message of the leader before it starts an election.
+	// ElectionTimeout is how long it then waits for votes, and must not be shorter. The servers should agree on them.
+	// Both are lower bounds, and grow after a false alarm.
 	HeartbeatTimeout, ElectionTimeout time.Duration
-	// DeadServerAfter is how long nobody must have heard of a server until the leader removes it; 0 is never. At least
+	// DeadServerAfter is how long a server must be silent before the leader removes it; 0 is never. At least
 	// MinVoters live voters must remain.
 	DeadServerAfter time.Duration
 	MinVoters       int
@@ -80,8 +78,8 @@ type Config struct {
 	// Authentication configures OIDC issuers and anonymous requests. The servers should agree on it.
 	Authentication oidc.Options
 
-	// AuditLog is where requests are recorded; without a path they are not. AuditPolicyFile says which and how much;
-	// without it all are recorded, without their content.
+	// AuditLog is the file that records requests; an empty path turns the audit log off. AuditPolicyFile selects the
+	// requests and their level. Without a policy all requests are recorded, without their bodies.
 	AuditPolicyFile string
 	AuditLog        audit.File
 
@@ -94,7 +92,7 @@ type Config struct {
 
 // Defaults of Config.
 const (
-	DefaultPort               = 6443
+	DefaultPort               = ports.API
 	DefaultDataDir            = "/var/lib/holt/server"
 	DefaultClusterCIDR        = "10.42.0.0/16"
 	DefaultServiceCIDR        = "10.43.0.0/16"
@@ -110,74 +108,33 @@ const (
 	DefaultMinVoters          = 3
 )
 
-func (c *Config) validate() error {
-	var errs error
-	if msgs := validation.IsDNS1123Subdomain(c.Name); len(msgs) > 0 {
-		errs = errors.Join(errs, fmt.Errorf("--name %q: %s", c.Name, msgs[0]))
-	}
-	if c.DataDir == "" {
-		errs = errors.Join(errs, errors.New("--data-dir must name a folder"))
-	}
-	if c.Keyring == "" {
-		c.Keyring = c.path(keyring.File)
-	}
-	if !dualstack.IsHost(c.Bind) {
-		errs = errors.Join(errs, errors.New("--bind must be the address at which other nodes reach this server"))
-	}
-	if c.Port == 0 || c.GossipPort == 0 {
-		errs = errors.Join(errs, errors.New("--port and --gossip-port must not be 0: others have to know them"))
-	}
-	if c.UnreachableSeconds < 0 {
-		errs = errors.Join(errs, errors.New("--unreachable-seconds must not be negative"))
-	}
-	if c.SnapshotInterval < 0 || c.SnapshotInterval > 0 && c.SnapshotKeep < 1 {
-		errs = errors.Join(errs, errors.New("--snapshot-interval must not be negative, and --snapshot-keep must be at least 1"))
-	}
-	if c.SnapshotS3 != "" && (c.SnapshotInterval == 0 || c.SnapshotS3Keep < 1) {
-		errs = errors.Join(errs, errors.New("--snapshot-s3 needs a --snapshot-interval, and a --snapshot-s3-keep of at least 1"))
-	}
-	if c.SnapshotDir == "" {
-		c.SnapshotDir = c.path("snapshots")
-	}
-	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(), validateLoadBalancers(c))
-	c.Join = slices.Clone(c.Join)
-	for i, s := range c.Join {
-		url, err := join.URL(s)
-		if err != nil {
-			errs = errors.Join(errs, fmt.Errorf("--join: %w", err))
-		}
-		c.Join[i] = url
-	}
-	return errs
-}
+// Domain is the cluster's DNS domain.
+const Domain = "cluster.local"
 
-// Bounds of the timing of elections. Below the least, a busy machine loses its leader for nothing; above the most, a
-// lost leader is missed for too long.
+// KubernetesAddress and DNSAddress are the numbers in the service range of the API's own Service and of the cluster's
+// DNS.
 const (
-	minHeartbeatTimeout = 100 * time.Millisecond
-	maxElectionTimeout  = time.Minute
-	minDeadServerAfter  = 10 * time.Second
+	KubernetesAddress = 1
+	DNSAddress        = 10
 )
 
-func (c *Config) validateGroup() error {
-	var errs error
-	if c.HeartbeatTimeout < minHeartbeatTimeout || c.HeartbeatTimeout > maxElectionTimeout {
-		errs = errors.Join(errs, fmt.Errorf("--heartbeat-timeout %s: it must be from %s to %s", c.HeartbeatTimeout,
-			minHeartbeatTimeout, maxElectionTimeout))
-	}
-	if c.ElectionTimeout < c.HeartbeatTimeout || c.ElectionTimeout > maxElectionTimeout {
-		errs = errors.Join(errs, fmt.Errorf("--election-timeout %s: it must be from --heartbeat-timeout to %s", c.ElectionTimeout,
-			maxElectionTimeout))
-	}
-	if c.DeadServerAfter != 0 && c.DeadServerAfter < minDeadServerAfter {
-		errs = errors.Join(errs, fmt.Errorf("--dead-server-after %s: it must be at least %s, or 0 for never", c.DeadServerAfter,
-			minDeadServerAfter))
-	}
-	if c.MinVoters < 1 {
-		errs = errors.Join(errs, fmt.Errorf("--min-voters %d: it must be at least 1", c.MinVoters))
-	}
-	return errs
-}
+// Issuer is the issuer of service account tokens: the API, by the name that pods use.
+const Issuer = "https://kubernetes.default.svc." + Domain
+
+// AgentPort is where agents serve streams.
+const AgentPort = ports.Kubelet
+
+// The files of a server's data folder. The content of raftDir belongs to package consensus.
+const (
+	identityDir     = "tls"
+	raftDir         = "raft"
+	gossipKeyFile   = "gossip.key"
+	bootstrapFile   = "bootstrap.json"
+	serverTokenFile = "server-token"
+	agentTokenFile  = "agent-token"
+	clusterFile     = "cluster.json"
+	kubeconfigFile  = "admin.kubeconfig"
+)
 
 func (c *Config) address() string {
 	return netip.AddrPortFrom(c.Bind, c.Port).String()
@@ -198,12 +155,52 @@ func (c *Config) serviceAddress(n int) netip.Addr {
 	return a
 }
 
-// Domain is the cluster's DNS domain.
-const Domain = "cluster.local"
+func (c *Config) clusterCIDRs() dualstack.Prefixes {
+	return dualstack.Pair(c.ClusterCIDR, c.SecondaryClusterCIDR)
+}
 
-// KubernetesAddress and DNSAddress are the numbers in the service range of the API's own Service and of the cluster's
-// DNS.
-const (
-	KubernetesAddress = 1
-	DNSAddress        = 10
-)
+func (c *Config) serviceCIDRs() dualstack.Prefixes {
+	return dualstack.Pair(c.ServiceCIDR, c.SecondaryServiceCIDR)
+}
+
+// setRanges replaces the ranges of the flags with those of an existing cluster.
+func (c *Config) setRanges(agreed join.Cluster) {
+	c.ClusterCIDR, c.SecondaryClusterCIDR = agreed.ClusterCIDR, agreed.SecondaryClusterCIDR
+	c.ServiceCIDR, c.SecondaryServiceCIDR = agreed.ServiceCIDR, agreed.SecondaryServiceCIDR
+}
+
+// agreed returns the settings that all nodes share. Flags set them for a new cluster; afterwards the data folder does.
+func (c *Config) agreed() join.Cluster {
+	return join.Cluster{ClusterCIDR: c.ClusterCIDR, ServiceCIDR: c.ServiceCIDR,
+		SecondaryClusterCIDR: c.SecondaryClusterCIDR, SecondaryServiceCIDR: c.SecondaryServiceCIDR,
+		DNS: c.serviceAddress(DNSAddress), Domain: Domain}
+}
+
+// clientURL is the URL in the kubeconfig's default context.
+func (c *Config) clientURL() string {
+	if c.VirtualIP.IsValid() {
+		return "https://" + netip.AddrPortFrom(c.VirtualIP, c.Port).String()
+	}
+	return c.url()
+}
+
+// subject has all names and addresses under which clients reach this server.
+func (c *Config) subject() pki.Subject {
+	s := membership.ServerSubject(c.Name, c.Bind, c.serviceAddress(KubernetesAddress))
+	if c.VirtualIP.IsValid() {
+		s.IPs = append(s.IPs, c.VirtualIP.AsSlice())
+	}
+	for _, name := range c.TLSSANs {
+		if ip, err := netip.ParseAddr(name); err == nil {
+			s.IPs = append(s.IPs, ip.AsSlice())
+		} else {
+			s.DNS = append(s.DNS, name)
+		}
+	}
+	return s
+}
+
+// reservedPorts lists the ports of servers and agents. An agent beside a server gossips on the next port.
+func reservedPorts(c *Config) portclaim.Reserved {
+	return portclaim.Reserved{int32(c.Port), int32(c.GossipPort), int32(c.GossipPort) + 1, ports.Kubelet, ports.VXLAN, ports.WireGuard}
+}

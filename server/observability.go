@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
@@ -59,19 +58,6 @@ func (o *observability) close() error {
 		return nil
 	}
 	return o.audit.Close()
-}
-
-// validateAudit refuses settings that would silently record nothing.
-func (c *Config) validateAudit() error {
-	l := c.AuditLog
-	switch {
-	case c.AuditPolicyFile != "" && l.Path == "":
-		return errors.New("--audit-policy-file needs --audit-log-path, which says where to write")
-	case l.MaxSize < 0 || l.MaxBackup < 0 || l.MaxAge < 0:
-		return fmt.Errorf("--audit-log-maxsize %d, --audit-log-maxbackup %d and --audit-log-maxage %d must not be negative",
-			l.MaxSize, l.MaxBackup, l.MaxAge)
-	}
-	return nil
 }
 
 // timed counts how long proposals of the API take.

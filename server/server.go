@@ -338,9 +338,6 @@ func (s state) Linearize(ctx context.Context) error { return s.raft.Linearize(ct
 // agents reaches the agents of nodes.
 type agents struct{ transport http.RoundTripper }
 
-// AgentPort is where agents serve streams.
-const AgentPort = 10250
-
 func (a *agents) Agent(node *corev1.Node) (*url.URL, http.RoundTripper, error) {
 	port := node.Status.DaemonEndpoints.KubeletEndpoint.Port
 	if port == 0 {

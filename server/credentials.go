@@ -22,18 +22,6 @@ import (
 // joinRetry is the pause between attempts to join while no server answers.
 const joinRetry = time.Second
 
-// The files of a server's data folder; what is in raftDir belongs to consensus.
-const (
-	identityDir     = "tls"
-	raftDir         = "raft"
-	gossipKeyFile   = "gossip.key"
-	bootstrapFile   = "bootstrap.json"
-	serverTokenFile = "server-token"
-	agentTokenFile  = "agent-token"
-	clusterFile     = "cluster.json"
-	kubeconfigFile  = "admin.kubeconfig"
-)
-
 // credentials are a server's certificate and keys.
 type credentials struct {
 	pki.Identity
@@ -192,13 +180,6 @@ func (c *Config) saveCredentials(id pki.Identity, gossipKey []byte) error {
 		return err
 	}
 	return id.Save(c.path(identityDir))
-}
-
-// agreed returns the settings that all nodes share. Flags set them for a new cluster; afterwards the data folder does.
-func (c *Config) agreed() join.Cluster {
-	return join.Cluster{ClusterCIDR: c.ClusterCIDR, ServiceCIDR: c.ServiceCIDR,
-		SecondaryClusterCIDR: c.SecondaryClusterCIDR, SecondaryServiceCIDR: c.SecondaryServiceCIDR,
-		DNS: c.serviceAddress(DNSAddress), Domain: Domain}
 }
 
 func (c *Config) readAgreed() error {

@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
@@ -14,6 +18,48 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/membership"
 )
+
+// certificateRenewal renews this server's certificate and the administrator's kubeconfig. It signs locally, because
+// every server has the cluster's CA in its state.
+type certificateRenewal struct {
+	cfg             *Config
+	store           *fsm.Store
+	identity        *pki.Holder
+	writeKubeconfig func() error
+}
+
+func (r *certificateRenewal) run(ctx context.Context) {
+	r.identity.Keep(ctx, r.sign, r.save, r.cfg.Log)
+}
+
+func (r *certificateRenewal) sign(_ context.Context, csr []byte) ([]byte, error) {
+	cluster, err := membership.LoadCluster(r.store.View())
+	if err != nil {
+		return nil, err
+	}
+	return cluster.Authority.Sign(csr, r.cfg.subject(), time.Now())
+}
+
+func (r *certificateRenewal) save(id pki.Identity) error {
+	if _, err := os.Stat(r.cfg.path(kubeconfigFile)); !errors.Is(err, fs.ErrNotExist) { // a deleted kubeconfig stays deleted
+		if err := r.writeKubeconfig(); err != nil {
+			return err
+		}
+	}
+	return id.Save(r.cfg.path(identityDir))
+}
+
+// matchConfig renews the certificate now if its names and addresses differ from the configured ones.
+func (r *certificateRenewal) matchConfig(ctx context.Context) error {
+	have, err := pki.ParseCertificate(r.identity.Identity().CertPEM)
+	if err != nil {
+		return err
+	}
+	if want := r.cfg.subject(); slices.Equal(have.DNSNames, want.DNS) && slices.EqualFunc(have.IPAddresses, want.IPs, net.IP.Equal) {
+		return nil
+	}
+	return r.identity.Renew(ctx, r.sign, r.save)
+}
 
 // moveCertificate gives a server that had another address a certificate and a kubeconfig for c.Bind. It signs with the CA
 // in its own data folder, because the other servers cannot reach it before, and may have moved too.

@@ -1,0 +1,151 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server/keyring"
+)
+
+// validate returns all mistakes at once. It also sets the default paths, and turns the entries of Join into URLs.
+func (c *Config) validate() error {
+	var errs error
+	if msgs := validation.IsDNS1123Subdomain(c.Name); len(msgs) > 0 {
+		errs = errors.Join(errs, fmt.Errorf("--name %q: %s", c.Name, msgs[0]))
+	}
+	if c.DataDir == "" {
+		errs = errors.Join(errs, errors.New("--data-dir must name a folder"))
+	}
+	if c.Keyring == "" {
+		c.Keyring = c.path(keyring.File)
+	}
+	if !dualstack.IsHost(c.Bind) {
+		errs = errors.Join(errs, errors.New("--bind must be the address at which other nodes reach this server"))
+	}
+	if c.Port == 0 || c.GossipPort == 0 {
+		errs = errors.Join(errs, errors.New("--port and --gossip-port must not be 0: others have to know them"))
+	}
+	if c.UnreachableSeconds < 0 {
+		errs = errors.Join(errs, errors.New("--unreachable-seconds must not be negative"))
+	}
+	if c.SnapshotInterval < 0 || c.SnapshotInterval > 0 && c.SnapshotKeep < 1 {
+		errs = errors.Join(errs, errors.New("--snapshot-interval must not be negative, and --snapshot-keep must be at least 1"))
+	}
+	if c.SnapshotS3 != "" && (c.SnapshotInterval == 0 || c.SnapshotS3Keep < 1) {
+		errs = errors.Join(errs, errors.New("--snapshot-s3 needs a --snapshot-interval, and a --snapshot-s3-keep of at least 1"))
+	}
+	if c.SnapshotDir == "" {
+		c.SnapshotDir = c.path("snapshots")
+	}
+	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(),
+		c.validateLoadBalancers())
+	c.Join = slices.Clone(c.Join)
+	for i, s := range c.Join {
+		url, err := join.URL(s)
+		if err != nil {
+			errs = errors.Join(errs, fmt.Errorf("--join: %w", err))
+		}
+		c.Join[i] = url
+	}
+	return errs
+}
+
+// Bounds of the timing of elections. With a shorter timeout a busy machine causes needless elections. With a longer
+// timeout the cluster stays without a leader for too long.
+const (
+	minHeartbeatTimeout = 100 * time.Millisecond
+	maxElectionTimeout  = time.Minute
+	minDeadServerAfter  = 10 * time.Second
+)
+
+func (c *Config) validateGroup() error {
+	var errs error
+	if c.HeartbeatTimeout < minHeartbeatTimeout || c.HeartbeatTimeout > maxElectionTimeout {
+		errs = errors.Join(errs, fmt.Errorf("--heartbeat-timeout %s: it must be from %s to %s", c.HeartbeatTimeout,
+			minHeartbeatTimeout, maxElectionTimeout))
+	}
+	if c.ElectionTimeout < c.HeartbeatTimeout || c.ElectionTimeout > maxElectionTimeout {
+		errs = errors.Join(errs, fmt.Errorf("--election-timeout %s: it must be from --heartbeat-timeout to %s", c.ElectionTimeout,
+			maxElectionTimeout))
+	}
+	if c.DeadServerAfter != 0 && c.DeadServerAfter < minDeadServerAfter {
+		errs = errors.Join(errs, fmt.Errorf("--dead-server-after %s: it must be at least %s, or 0 for never", c.DeadServerAfter,
+			minDeadServerAfter))
+	}
+	if c.MinVoters < 1 {
+		errs = errors.Join(errs, fmt.Errorf("--min-voters %d: it must be at least 1", c.MinVoters))
+	}
+	return errs
+}
+
+func (c *Config) validateRanges() error {
+	pods, services := c.clusterCIDRs(), c.serviceCIDRs()
+	errs := errors.Join(validateRangeFlag("--cluster-cidr", pods, 64, c.Bind), validateRangeFlag("--service-cidr", services, 120, c.Bind))
+	if len(pods) != len(services) {
+		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must have the same IP families: give both a pair, or neither"))
+	}
+	if slices.ContainsFunc(pods, func(p netip.Prefix) bool { return slices.ContainsFunc(services, p.Overlaps) }) {
+		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must not overlap"))
+	}
+	return errs
+}
+
+// validateRangeFlag checks the ranges of one flag. bitsIPv6 is the longest IPv6 prefix that the flag takes.
+func validateRangeFlag(flag string, ranges dualstack.Prefixes, bitsIPv6 int, bind netip.Addr) error {
+	for i, r := range ranges {
+		switch a := r.Addr(); {
+		case !r.IsValid() || a.Is4() && r.Bits() > 24 || a.Is6() && (r.Bits() > bitsIPv6 || a.Is4In6() || !a.IsGlobalUnicast()):
+			return fmt.Errorf("%s %s: it must be an IPv4 range of at least /24, or a routable IPv6 range of at least /%d", flag, r, bitsIPv6)
+		case a.Is6() && r != r.Masked():
+			return fmt.Errorf("%s %s: the address is not the first of its range: write %s, or a longer prefix", flag, r, r.Masked())
+		case r.Contains(bind):
+			return fmt.Errorf("%s %s: it must not contain this server's address %s", flag, r, bind)
+		case i == 0 && bind.IsValid() && a.Is4() != bind.Is4():
+			return fmt.Errorf("%s %s: the first range must be %s, as --bind %s is", flag, ranges, dualstack.Family(bind), bind)
+		case i > 0 && a.Is4() == ranges[0].Addr().Is4():
+			return fmt.Errorf("%s %s: a pair must have one IPv4 and one IPv6 range", flag, ranges)
+		}
+	}
+	return nil
+}
+
+func (c *Config) validateClientAddresses() error {
+	var errs error
+	if ip := c.VirtualIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() != c.Bind.Is4() || ip == c.Bind) {
+		errs = fmt.Errorf("--virtual-ip %s: it must be an unused address in the network of --bind", ip)
+	}
+	for _, name := range c.TLSSANs {
+		if _, err := netip.ParseAddr(name); err != nil && len(validation.IsDNS1123Subdomain(name)) > 0 {
+			errs = errors.Join(errs, fmt.Errorf("--tls-san %q: it must be an IP address or a DNS name in lower case, without scheme and port", name))
+		}
+	}
+	return errs
+}
+
+// validateAudit refuses settings that would silently record nothing.
+func (c *Config) validateAudit() error {
+	l := c.AuditLog
+	switch {
+	case c.AuditPolicyFile != "" && l.Path == "":
+		return errors.New("--audit-policy-file needs --audit-log-path, which says where to write")
+	case l.MaxSize < 0 || l.MaxBackup < 0 || l.MaxAge < 0:
+		return fmt.Errorf("--audit-log-maxsize %d, --audit-log-maxbackup %d and --audit-log-maxage %d must not be negative",
+			l.MaxSize, l.MaxBackup, l.MaxAge)
+	}
+	return nil
+}
+
+func (c *Config) validateLoadBalancers() error {
+	if err := loadbalancer.CheckOverlap(c.LoadBalancerRanges, slices.Concat(c.clusterCIDRs(), c.serviceCIDRs())); err != nil {
+		return fmt.Errorf("--load-balancer-range: %w", err)
+	}
+	return nil
+}
