@@ -3,6 +3,8 @@ package server
 import (
 	"time"
 
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/admission/deviceselectors"
 	"github.com/holt-project/holt/server/admission/dynamic"
@@ -11,6 +13,11 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rbac"
 	"github.com/holt-project/holt/server/controllers/gateway"
+	"github.com/holt-project/holt/server/controllers/portclaim"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/managedfields"
+	"github.com/holt-project/holt/server/serviceclient"
+	"github.com/holt-project/holt/server/sites"
 )
 
 // admissionLog is the Raft log, or the log of a fork.
@@ -19,8 +26,10 @@ type admissionLog interface {
 	admission.Linearizer
 }
 
-// newAdmission lists what a write has to pass, in Kubernetes' order.
-func newAdmission(s *server, log admissionLog, authz *auth.Authorizer) (admission.Chain, error) {
+// newAdmission lists the steps that a write has to pass, in Kubernetes' order. reg, store, log and site are the cluster's,
+// or those of a fork for holt plan.
+func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admissionLog, site sites.Sites,
+	authz *auth.Authorizer, fields *managedfields.Tracker, webhooks *serviceclient.Pool) (admission.Chain, error) {
 	standards, err := podsecurity.New()
 	if err != nil {
 		return admission.Chain{}, err
@@ -28,14 +37,14 @@ func newAdmission(s *server, log admissionLog, authz *auth.Authorizer) (admissio
 	return admission.Chain{
 		Subresource: []admission.Step{admission.NodeRestriction()},
 		Mutating: []admission.Step{
-			admission.Current(s.store, log),
+			admission.Current(store, log),
 			admission.NodeRestriction(),
-			admission.NamespaceLifecycle(s.store, log),
+			admission.NamespaceLifecycle(store, log),
 			admission.LimitRangeDefaults(),
-			admission.ServiceAccount(s.store, log),
+			admission.ServiceAccount(store, log),
 			admission.TaintNewNodes(),
 			admission.Priority(),
-			admission.DefaultTolerations(s.cfg.UnreachableSeconds),
+			admission.DefaultTolerations(cfg.UnreachableSeconds),
 			admission.DefaultStorageClass(),
 			admission.StorageInUseProtection(),
 			admission.RuntimeClass(),
@@ -44,7 +53,7 @@ func newAdmission(s *server, log admissionLog, authz *auth.Authorizer) (admissio
 		Completing: []admission.Step{
 			admission.Certificates(authz, time.Now),
 			admission.DeviceAdministration(),
-			admission.NewServiceAllocator(s.cfg.serviceCIDRs(), admission.DefaultNodePorts, s.store, log).Step,
+			admission.NewServiceAllocator(cfg.serviceCIDRs(), admission.DefaultNodePorts, store, log).Step,
 		},
 		Validating: []admission.Step{
 			deviceselectors.Step,
@@ -53,16 +62,21 @@ func newAdmission(s *server, log admissionLog, authz *auth.Authorizer) (admissio
 			admission.OneDefaultPriority(),
 			admission.ClaimResize(),
 			admission.ACMESettings(),
-			admission.ServiceCIDRs(s.cfg.clusterCIDRs(), balancerRanges(s.cfg.LoadBalancerRanges), s.cfg.Bind, s.cfg.VirtualIP),
-			admission.LoadBalancerRanges(s.cfg.clusterCIDRs()),
+			admission.ServiceCIDRs(cfg.clusterCIDRs(), balancerRanges(cfg.LoadBalancerRanges), cfg.Bind, cfg.VirtualIP),
+			admission.LoadBalancerRanges(cfg.clusterCIDRs()),
 			admission.Sites(),
-			gateway.Admission(gatewayConfig(s)),
+			gateway.Admission(site.Gateways),
 			rbac.Guard(authz),
 		},
-		Dynamic: dynamic.New(dynamic.Config{Kinds: s.kinds, View: s.store.View, Clients: s.services, Authz: authz, Fields: s.fields, Log: s.cfg.Log}),
+		Dynamic: dynamic.New(dynamic.Config{Kinds: reg, View: store.View, Clients: webhooks, Authz: authz, Fields: fields,
+			Log: cfg.Log}),
 		Final: []admission.Step{
-			admission.AfterWebhooks(s.store, admission.NamespaceLifecycle(s.store, log)),
-			resourcequota.New(s.store, log, time.Now).Step, // the last: it reserves
+			admission.AfterWebhooks(store, admission.NamespaceLifecycle(store, log)),
+			resourcequota.New(store, log, time.Now).Step, // the last: it reserves
 		},
 	}, nil
+}
+
+func balancerRanges(flags []loadbalancer.Range) func(fsm.View) []loadbalancer.Range {
+	return func(v fsm.View) []loadbalancer.Range { return portclaim.Ranges(v, flags) }
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/bootstrap"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/membership"
 )
@@ -26,21 +27,15 @@ const joinRetry = time.Second
 type credentials struct {
 	pki.Identity
 	gossipKey []byte
-	// ring is the keys that the disk is encrypted with.
+	// ring has the keys that encrypt the disk.
 	ring encryption.Ring
 	// initial is set on the first server until its content is known to be in the store.
-	initial *initialCluster
+	initial *bootstrap.Secrets
 }
 
-// initialCluster holds the secrets of a new cluster. It stays on disk, encrypted, until they are in the store, so a
-// crash in between loses nothing.
-type initialCluster struct {
-	CACert, CAKey, GossipKey []byte
-	Tokens                   []pki.Token
-}
-
-// load reads the server's credentials. A server without credentials joins a cluster or creates one.
-func (c *Config) load(ctx context.Context) (credentials, error) {
+// loadCredentials reads the server's credentials. A server without credentials joins a cluster or creates one. The
+// address ranges of an existing cluster replace the ranges in c.
+func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 	id, err := pki.LoadIdentity(c.path(identityDir))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && len(c.Join) > 0:
@@ -131,7 +126,7 @@ func (c *Config) createCluster(now time.Time) (credentials, error) {
 	if err != nil {
 		return credentials{}, err
 	}
-	f := &initialCluster{CACert: authority.CertPEM, CAKey: authority.KeyPEM, GossipKey: make([]byte, 32)}
+	f := &bootstrap.Secrets{CACert: authority.CertPEM, CAKey: authority.KeyPEM, GossipKey: make([]byte, 32)}
 	if _, err := rand.Read(f.GossipKey); err != nil {
 		return credentials{}, err
 	}
@@ -154,7 +149,7 @@ func (c *Config) createCluster(now time.Time) (credentials, error) {
 	if err := os.MkdirAll(c.DataDir, 0o700); err != nil {
 		return credentials{}, err
 	}
-	// The identity is written last, because load takes it as the sign that the folder is complete.
+	// The identity is written last, because loadCredentials takes it as the sign that the folder is complete.
 	ring, err := keyring.Found(c.Keyring, encryption.Ring{}, now)
 	if err != nil {
 		return credentials{}, err
@@ -198,7 +193,7 @@ func (c *Config) readAgreed() error {
 // initialClusterLabel is the associated data of the encrypted file. It is part of the format on disk.
 var initialClusterLabel = []byte("holt founding")
 
-func (c *Config) saveInitialCluster(f *initialCluster, ring encryption.Ring) error {
+func (c *Config) saveInitialCluster(f *bootstrap.Secrets, ring encryption.Ring) error {
 	data, err := json.Marshal(f)
 	if err != nil {
 		return err
@@ -210,7 +205,7 @@ func (c *Config) saveInitialCluster(f *initialCluster, ring encryption.Ring) err
 	return datadir.WriteFile(c.path(bootstrapFile), sealed)
 }
 
-func (c *Config) loadInitialCluster(ring encryption.Ring) (*initialCluster, error) {
+func (c *Config) loadInitialCluster(ring encryption.Ring) (*bootstrap.Secrets, error) {
 	sealed, err := os.ReadFile(c.path(bootstrapFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -218,7 +213,7 @@ func (c *Config) loadInitialCluster(ring encryption.Ring) (*initialCluster, erro
 	if err != nil {
 		return nil, err
 	}
-	var f initialCluster
+	var f bootstrap.Secrets
 	data, err := ring.Open(sealed, initialClusterLabel)
 	if err == nil {
 		err = json.Unmarshal(data, &f)
@@ -227,13 +222,4 @@ func (c *Config) loadInitialCluster(ring encryption.Ring) (*initialCluster, erro
 		return nil, fmt.Errorf("%s: %w", c.path(bootstrapFile), err)
 	}
 	return &f, nil
-}
-
-func (f *initialCluster) token(role string) pki.Token {
-	for _, t := range f.Tokens {
-		if t.Role == role {
-			return t
-		}
-	}
-	return pki.Token{}
 }

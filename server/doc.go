@@ -1,10 +1,32 @@
 // Package server runs one server: a member of the Raft group that serves the API and, while it leads, runs the
-// controllers. It only wires the packages below it.
+// controllers. It reads the configuration and the data folder, and wires the packages below it.
 //
 //	client -> listener -> api -> admission -> consensus -> fsm -> events -> watches, controllers
 //
-// server.go opens and connects the parts. joiner.go makes the server a member. leader.go starts the leader's services
-// and waits for them when leadership ends. drain.go stops the server without failing a write.
+// Each constructor takes its inputs and returns a complete part, so server.go reads downwards.
 //
-// Run locks the data folder, so only one server can use a folder at a time.
+// # Start
+//
+//  1. Run checks the Config (validate.go) and locks the data folder, so only one server can use a folder at a time.
+//  2. It loads the credentials, or joins a cluster, or creates one (credentials.go). Then it opens the audit log.
+//  3. It opens the port, Raft and gossip (member.go). While Raft reads the data folder, clients get 503.
+//  4. It builds admission (admission.go) and the API (api.go), starts the background services, and serves. Until the
+//     server has caught up, only the routes to join and to diagnose answer.
+//  5. The server becomes a member, catches up and waits for its vote (membership.Joiner). It updates its certificate
+//     (certificate.go), writes the kubeconfig and the join tokens (adminfiles.go), and reports ready.
+//  6. Scheduled backups, certificate renewal, the kubeconfig's updates and the election for the virtual IP start.
+//
+// From step 4 on the server may win an election. For each term it then writes the cluster's first objects, and runs the
+// leader's services (leader.go) and the controllers (controllers.go).
+//
+// # Stop
+//
+//  1. The server stops competing for the virtual IP, and transfers leadership while it still serves.
+//  2. It refuses new connections, and asks its clients for half a second to use another server.
+//  3. It cancels all services, waits for the writes under way, cuts watches and streams, and waits for the services.
+//  4. It removes the virtual IP, closes Raft, gossip, the port and the audit log, and unlocks the data folder.
+//
+// If the API fails or the cluster refuses the server, the stop begins at step 3.
+//
+// Recover (recover.go) and Restore (restore.go) work on the data folder of a stopped server.
 package server

@@ -26,8 +26,8 @@ type Survivor struct {
 	Index, Term uint64
 }
 
-// Recover makes the stopped server in c.DataDir the only one of its cluster, if confirm agrees, and tells done. Of c it
-// needs DataDir, Keyring and Log. See consensus.Survivor for what is kept and what may be lost.
+// Recover makes the stopped server in c.DataDir the only server of its cluster. It calls confirm before, which may refuse,
+// and done after. Of c it needs DataDir, Keyring and Log. See consensus.Survivor for what is kept and what may be lost.
 func Recover(ctx context.Context, c Config, confirm, done func(Survivor) error) (err error) {
 	id, err := pki.LoadIdentity(c.path(identityDir))
 	if errors.Is(err, fs.ErrNotExist) { // checked before the lock, which would create a file in a foreign folder

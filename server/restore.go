@@ -10,13 +10,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
@@ -25,6 +25,7 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/bootstrap"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
@@ -47,9 +48,9 @@ type Restored struct {
 	OldServers []string
 }
 
-// Restore makes the empty folder c.DataDir that of the only server of the cluster in a backup, with the cluster's own CA,
-// tokens and address ranges. keys open the backup, and become the server's keys. Of c it needs Name, Bind, Port, DataDir,
-// Keyring and Log.
+// Restore writes a backup into the empty folder c.DataDir. The server of that folder is then the cluster's only server,
+// with the backup's CA, tokens and address ranges. keys decrypt the backup, and become the server's keys. Of c it needs
+// Name, Bind, Port, DataDir, Keyring and Log.
 //
 // After a crash the folder has no state, and Restore can be repeated. Run refuses a folder that is half written.
 func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring) (Restored, error) {
@@ -106,7 +107,7 @@ func SetRangesOf(c *Config, h backup.Header) error {
 	return nil
 }
 
-// fillForRestore sets what validate asks for and a restore does not use.
+// fillForRestore sets the fields that validate requires and a restore does not use.
 func fillForRestore(c *Config) {
 	c.GossipPort, c.MinVoters = 1, DefaultMinVoters
 	c.HeartbeatTimeout, c.ElectionTimeout = DefaultHeartbeatTimeout, DefaultElectionTimeout
@@ -151,7 +152,7 @@ func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring
 	r.store = fsm.New(r.kinds.Schema(), 0)
 	// Clients have seen revisions that the backup lacks, perhaps also those of an earlier restore. The clock is above them.
 	floor := uint64(max(0, time.Now().UnixMicro()))
-	if err := f.Load(ctx, r.store, keys, api.DefaultVersion.GitVersion, []fsm.Selection{keyListing}, floor); err != nil {
+	if err := f.Load(ctx, r.store, keys, api.DefaultVersion.GitVersion, []fsm.Selection{bootstrap.KeyListing}, floor); err != nil {
 		return err
 	}
 	if r.cluster, err = membership.LoadCluster(r.store.View()); err != nil {
@@ -162,11 +163,9 @@ func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring
 	return err
 }
 
-var apiEndpointsKey = fsm.Key{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService}
-
 // oldServers returns the addresses of the servers that were alive when the backup was saved.
 func oldServers(v fsm.View) (addresses []string) {
-	o, ok := v.Get(apiEndpointsKey)
+	o, ok := v.Get(bootstrap.EndpointsKey)
 	if !ok {
 		return nil
 	}
@@ -250,11 +249,12 @@ func (r *restore) adapt(keys keyring.Listing) error {
 	if err != nil {
 		return err
 	}
-	list, err := systemObjects{kinds: r.kinds}.createOp(secret)
+	list, err := bootstrap.CreateOp(r.kinds, secret)
 	if err != nil {
 		return err
 	}
-	forget := fsm.Op{Verb: fsm.Delete, Resource: apiEndpointsKey.Resource, Namespace: apiEndpointsKey.Namespace, Name: apiEndpointsKey.Name}
+	endpoints := bootstrap.EndpointsKey
+	forget := fsm.Op{Verb: fsm.Delete, Resource: endpoints.Resource, Namespace: endpoints.Namespace, Name: endpoints.Name}
 	command, err := fsm.Command{Ops: []fsm.Op{list, forget}}.Encode()
 	if err != nil {
 		return err
@@ -262,4 +262,12 @@ func (r *restore) adapt(keys keyring.Listing) error {
 	// Both may fail: the endpoints may be missing, and the leader lists the keys once a full state has room.
 	_, err = r.store.Apply(r.store.View().Index()+1, command)
 	return err
+}
+
+// KeptByRestore reports whether a restore into a running cluster keeps that cluster's object with this key.
+func KeptByRestore(k fsm.Key) bool {
+	return slices.ContainsFunc(bootstrap.ClusterIdentity, func(s fsm.Selection) bool {
+		return s.Resource == k.Resource && s.Namespace == k.Namespace &&
+			(s.Name == k.Name || s.Prefix && strings.HasPrefix(k.Name, s.Name))
+	})
 }

@@ -4,5 +4,7 @@
 // authenticates its own clients. Handshakes have a deadline and their number is bounded, so silent connections cannot
 // lock clients out.
 //
+// An HTTPServer serves the API on the port, and stops without cutting a write off.
+//
 // A Listener may be used by any goroutine.
 package listener

@@ -1,0 +1,120 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/bootstrap"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/membership"
+)
+
+// writeAdminFiles writes the administrator's kubeconfig into the data folder, and on the first server the join tokens.
+// Afterwards only the store has the CA's key.
+func writeAdminFiles(cfg *Config, store *fsm.Store, boot *bootstrap.Bootstrapper, admin *adminKubeconfig) error {
+	if _, err := membership.LoadCluster(store.View()); err != nil { // the bootstrap has not run yet
+		return err
+	}
+	if f := boot.Secrets(); f != nil {
+		for role, file := range map[string]string{pki.RoleServer: serverTokenFile, pki.RoleAgent: agentTokenFile} {
+			if err := datadir.WriteFile(cfg.path(file), []byte(f.Token(role).String()+"\n")); err != nil {
+				return err
+			}
+		}
+	}
+	if _, err := os.Stat(cfg.path(kubeconfigFile)); errors.Is(err, os.ErrNotExist) {
+		if err := admin.write(); err != nil {
+			return err
+		}
+	}
+	if err := os.Remove(cfg.path(bootstrapFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	boot.ForgetSecrets()
+	return nil
+}
+
+// contextsInterval is how often the members are compared with the contexts that were written last.
+const contextsInterval = 2 * time.Second
+
+// adminKubeconfig is the administrator's kubeconfig in the data folder. It has a context for each server.
+type adminKubeconfig struct {
+	cfg     *Config
+	store   *fsm.Store
+	members func() []consensus.Member
+	mu      sync.Mutex // guards the file
+}
+
+// write replaces the file by a kubeconfig with a new certificate.
+func (k *adminKubeconfig) write() error {
+	cluster, err := membership.LoadCluster(k.store.View())
+	if err != nil {
+		return err
+	}
+	return k.issue(cluster.Authority)
+}
+
+func (k *adminKubeconfig) issue(authority *pki.Authority) error {
+	pair, err := authority.Issue(pki.Subject{User: auth.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
+	if err != nil {
+		return err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.save(pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.Kubeconfig(k.cfg.clientURL(), auth.AdminUser))
+}
+
+// run adds the contexts of new servers until ctx ends. A deleted kubeconfig stays deleted.
+func (k *adminKubeconfig) run(ctx context.Context) {
+	for written := map[string]string{}; ; {
+		select {
+		case <-time.After(contextsInterval):
+		case <-ctx.Done():
+			return
+		}
+		if servers := k.servers(); !maps.Equal(servers, written) {
+			written = servers
+			if err := k.update(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				k.cfg.Log.Warn("the kubeconfig gets no contexts for new servers", "file", k.cfg.path(kubeconfigFile), "error", err)
+			}
+		}
+	}
+}
+
+func (k *adminKubeconfig) update() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	content, err := os.ReadFile(k.cfg.path(kubeconfigFile))
+	if err != nil {
+		return err
+	}
+	return k.save(content)
+}
+
+// save adds the servers' contexts to content, and writes the file if that changes it.
+func (k *adminKubeconfig) save(content []byte) error {
+	complete, err := kubeconfig.WithServers(content, k.servers())
+	if err != nil || bytes.Equal(complete, content) {
+		return err
+	}
+	return datadir.WriteFile(k.cfg.path(kubeconfigFile), complete)
+}
+
+func (k *adminKubeconfig) servers() map[string]string {
+	urls := map[string]string{}
+	for _, m := range k.members() {
+		urls[m.Name] = "https://" + m.Address
+	}
+	return urls
+}

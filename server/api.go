@@ -1,0 +1,240 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"time"
+
+	authenticationv1 "k8s.io/api/authentication/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/upgrade"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/aggregator"
+	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/api/catalog"
+	"github.com/holt-project/holt/server/api/discovery"
+	"github.com/holt-project/holt/server/api/openapi"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/auth/oidc"
+	"github.com/holt-project/holt/server/auth/rbac"
+	"github.com/holt-project/holt/server/auth/review"
+	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/bootstrap"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/customresources"
+	"github.com/holt-project/holt/server/explain"
+	"github.com/holt-project/holt/server/keyring"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/managedfields"
+	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/metrics"
+	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/peers"
+	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/raftlog"
+	"github.com/holt-project/holt/server/scheduler"
+	"github.com/holt-project/holt/server/serviceclient"
+	"github.com/holt-project/holt/server/sites"
+	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/status"
+	"github.com/holt-project/holt/server/storage"
+	"github.com/holt-project/holt/server/usage"
+)
+
+// pathMetrics is where Prometheus reads.
+const pathMetrics = "/metrics"
+
+// catalogWait bounds how long discovery and OpenAPI wait for the newest state.
+const catalogWait = 2 * time.Second
+
+// access decides who the user of a request is, and what that user may do.
+type access struct {
+	// issuers checks the tokens of OIDC issuers. tokens makes the tokens of service accounts. bearers checks both.
+	issuers *oidc.Authenticator
+	tokens  *tokens.Authority
+	bearers *tokens.Authenticator
+	authz   *auth.Authorizer
+	reviews *review.Handler
+}
+
+func newAccess(state raftlog.State, issuers *oidc.Authenticator) access {
+	authority := tokens.NewAuthority(Issuer, time.Now)
+	bearers := tokens.NewAuthenticator(authority, state)
+	bearers.External = issuers
+	roles := rbac.New(state.Store.View)
+	authz := auth.NewAuthorizer(state.Store.View, roles)
+	return access{issuers, authority, bearers, authz, review.NewDesk(authz, roles, time.Now)}
+}
+
+// needsCredentials exempts the routes for joining: a new machine has only its join token, which these routes check.
+func needsCredentials(config *oidc.Authenticator) func(path string) bool {
+	return func(path string) bool {
+		return path != join.PathCA && path != join.PathJoin && !config.AllowsAnonymous(path)
+	}
+}
+
+// routes are the paths that a server serves besides the resources. See Extra and Streams of api.Config.
+type routes struct {
+	extra   map[string]http.Handler
+	streams map[string]func(http.ResponseWriter, *http.Request, auth.User)
+}
+
+// newRoutes lists Holt's own paths.
+func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed, reporter *status.Reporter,
+	plans *plan.Handler, upgrader, scrapes http.Handler, issuer *tokens.Authority) routes {
+	joins := newJoins(cfg, m.state(), m.gossip, m.keys)
+	extra := map[string]http.Handler{
+		join.PathCA:        http.HandlerFunc(joins.CA),
+		join.PathJoin:      http.HandlerFunc(joins.Join),
+		join.PathRenew:     http.HandlerFunc(joins.Renew),
+		join.PathMembers:   newMembers(m.kinds, m.store, m.raft, peers.Transport(m.serverTLS), cfg.Log),
+		join.PathStatus:    membership.Status(reporter.Own),
+		overview.Path:      reporter.Overview(site.FeedSources(), peers.Transport(m.serverTLS)),
+		keyring.PathKeys:   m.keyring.Handler(),
+		api.PathWhy:        explain.Pods(m.state()),
+		api.PathWhyIngress: explain.Ingresses(m.state(), site.Off, site.HostClaims()),
+		upgrade.Path:       upgrader,
+		pathMetrics:        scrapes,
+	}
+	maps.Copy(extra, m.backups.Routes())
+	maps.Copy(extra, issuer.Documents(m.store.View))
+	return routes{extra, map[string]func(http.ResponseWriter, *http.Request, auth.User){
+		feed.Path: sites.Stream(siteFeed),
+		plan.Path: plans.Serve,
+	}}
+}
+
+// earlyPaths are served before the server has caught up. They let a node join and an administrator diagnose without a leader.
+var earlyPaths = []string{join.PathCA, join.PathJoin, join.PathRenew, join.PathMembers, join.PathStatus, overview.Path, pathMetrics}
+
+// newAPI wires the API, and registers the metrics that are read at each scrape.
+func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Chain, fields *managedfields.Tracker, own routes,
+	observed *observability) (http.Handler, error) {
+	apis := catalogSource(m.state(), c.apiServers)
+	docs, err := openapi.New(m.kinds, apis)
+	if err != nil {
+		return nil, fmt.Errorf("describe the API: %w", err)
+	}
+	handler, err := api.New(api.Config{
+		Kinds:            m.kinds,
+		Store:            storage.New(m.store, raftlog.Timed{Log: m.log(), Committed: observed.metrics.Committed}, 0),
+		Leadership:       m.raft,
+		Auth:             auth.Requests{Tokens: users.bearers, View: m.store.View},
+		Authz:            users.authz,
+		NeedsCredentials: needsCredentials(users.issuers),
+		Start:            api.Start{CaughtUp: m.raft.CaughtUp, Early: earlyPaths},
+		Discovery:        discovery.New(m.kinds, apis),
+		OpenAPI:          docs,
+		Aggregator:       c.apiServers,
+		Extra:            own.extra,
+		Streams:          own.streams,
+		Answers:          answers(users.tokens, users.bearers, users.reviews),
+		Measures:         measures(c.usage),
+		Admission:        chain,
+		Fields:           fields,
+		Agents:           c.agents,
+		Forward:          peers.Transport(m.serverTLS),
+		Meter:            observed.metrics.API(),
+		Audit:            observed.auditor(),
+		Log:              cfg.Log,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return handler, observed.register(metrics.NewState(m.store, m.kinds, m.raft), handler.Load)
+}
+
+// newJoins wires the routes that give nodes their certificates.
+func newJoins(cfg *Config, state raftlog.State, pool *gossip.Pool, keys *encryption.Holder) *membership.Handler {
+	answering := func(ctx context.Context, role, name string) bool {
+		return pool.Answers(ctx, gossip.MemberName(role, name))
+	}
+	servers := func() []string { return peers.ServerURLs(state.Raft.Members()) }
+	joins := membership.NewHandler(state, answering, servers, cfg.Bind, cfg.serviceAddress(KubernetesAddress),
+		cfg.agreed(), keys.Ring, cfg.Log)
+	joins.VirtualIP, joins.TLSSANs = cfg.VirtualIP, cfg.TLSSANs
+	return joins
+}
+
+// newMembers wires the routes that add, list and remove servers and that transfer leadership.
+func newMembers(reg *kinds.Registry, store *fsm.Store, raft *consensus.Server, servers http.RoundTripper,
+	log *slog.Logger) http.Handler {
+	createOp := func(obj fsm.Value) (fsm.Op, error) { return bootstrap.CreateOp(reg, obj) }
+	removals := membership.Removals{Store: store, Raft: raft, CreateOp: createOp}
+	admit := membership.Members(raft, removals.Reason)
+	return membership.NewGroup(raft.Group(), raft.Group(), removals.Add, admin.Allowed, servers, log).Handler(admit)
+}
+
+// newPlans wires holt plan. The parts of a fork get the fork's log instead of Raft, so they cannot write to the cluster.
+func newPlans(cfg *Config, m *member, authz *auth.Authorizer, fields *managedfields.Tracker,
+	webhooks *serviceclient.Pool) *plan.Handler {
+	wire := func(fork *fsm.Store, log *plan.Log) (plan.Parts, error) {
+		reg := new(*m.kinds)
+		reg.Extend(customresources.NewCatalog(fork, webhooks).Kinds)
+		chain, err := newAdmission(cfg, reg, fork, log, newSites(cfg, reg), authz, fields, webhooks)
+		return plan.Parts{Kinds: reg, Fields: fields, Admission: chain, Authz: authz,
+			Controllers: append(workloadControllers(reg, m.authorityPEM), scheduler.New())}, err
+	}
+	return &plan.Handler{Store: m.store, Linearize: m.log().Linearize, Wire: wire}
+}
+
+// catalogSource lists the APIs for discovery and OpenAPI.
+func catalogSource(state raftlog.State, apiServers *aggregator.Aggregator) catalog.Source {
+	return func(ctx context.Context) catalog.Catalog {
+		ctx, cancel := context.WithTimeout(ctx, catalogWait)
+		defer cancel()
+		_ = state.Linearize(ctx) // without a majority, clients still need discovery for their cached reads
+		v := state.View()
+		return catalog.Of(v, apiServers.APIs(ctx, v)...)
+	}
+}
+
+// answers serves TokenRequests, and the reviews of tokens, users and their rights.
+func answers(issuer *tokens.Authority, reader *tokens.Authenticator, handler *review.Handler) map[schema.GroupVersionKind]api.Answer {
+	authn, authz := authenticationv1.SchemeGroupVersion, authorizationv1.SchemeGroupVersion
+	return map[schema.GroupVersionKind]api.Answer{
+		authn.WithKind("TokenRequest"): func(_ context.Context, q api.Review) error {
+			return issuer.Issue(q.View, q.Object.(*corev1.ServiceAccount), q.Body.(*authenticationv1.TokenRequest))
+		},
+		authn.WithKind("TokenReview"): func(ctx context.Context, q api.Review) error {
+			return reader.Review(ctx, q.Body.(*authenticationv1.TokenReview))
+		},
+		authz.WithKind("SubjectAccessReview"): func(ctx context.Context, q api.Review) error {
+			return handler.Access(ctx, q.Body.(*authorizationv1.SubjectAccessReview))
+		},
+		authz.WithKind("LocalSubjectAccessReview"): func(ctx context.Context, q api.Review) error {
+			return handler.LocalAccess(ctx, q.Namespace, q.Body.(*authorizationv1.LocalSubjectAccessReview))
+		},
+		authz.WithKind("SelfSubjectAccessReview"): func(ctx context.Context, q api.Review) error {
+			return handler.OwnAccess(ctx, q.User, q.Body.(*authorizationv1.SelfSubjectAccessReview))
+		},
+		authz.WithKind("SelfSubjectRulesReview"): func(_ context.Context, q api.Review) error {
+			return handler.OwnRules(q.User, q.Body.(*authorizationv1.SelfSubjectRulesReview))
+		},
+		authn.WithKind("SelfSubjectReview"): func(_ context.Context, q api.Review) error {
+			handler.Self(q.User, q.Body.(*authenticationv1.SelfSubjectReview))
+			return nil
+		},
+	}
+}
+
+// measures computes the kinds of metrics.k8s.io.
+func measures(g *usage.Gatherer) map[schema.GroupVersionKind]api.Measure {
+	return map[schema.GroupVersionKind]api.Measure{
+		metricsv1beta1.SchemeGroupVersion.WithKind("NodeMetrics"): g.Nodes,
+		metricsv1beta1.SchemeGroupVersion.WithKind("PodMetrics"):  g.Pods,
+	}
+}

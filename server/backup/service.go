@@ -1,0 +1,71 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/consensus"
+)
+
+// abandonedCheck is how often a server looks for the staged objects of a restore that has ended.
+const abandonedCheck = 10 * time.Second
+
+// Service is all that a running server does about backups: the routes, the schedule, and the cleanup after a restore
+// that has failed.
+type Service struct {
+	Store *fsm.Store
+	// Handler has the Restorer and the Schedule. Its Schedule may be nil.
+	Handler *Handler
+}
+
+// Routes returns the handlers by path.
+func (s Service) Routes() map[string]http.Handler {
+	return map[string]http.Handler{
+		PathSave:    http.HandlerFunc(s.Handler.Save),
+		PathRestore: http.HandlerFunc(s.Handler.Restore),
+		PathList:    http.HandlerFunc(s.Handler.List),
+	}
+}
+
+// Run makes the scheduled backups and cleans up after failed restores, until ctx ends.
+func (s Service) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if s.Handler.Schedule != nil {
+		wg.Go(func() { s.Handler.Schedule.Run(ctx) })
+	}
+	for {
+		select {
+		case <-time.After(abandonedCheck):
+			s.DropStaged(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Status describes the schedule. It is nil without a schedule.
+func (s Service) Status() *Status {
+	if s.Handler.Schedule == nil {
+		return nil
+	}
+	st := s.Handler.Schedule.Status()
+	return &st
+}
+
+// Uploads reports whether the scheduled backups are copied to an S3 store.
+func (s Service) Uploads() bool {
+	return s.Handler.Schedule != nil && s.Handler.Schedule.Uploader != nil
+}
+
+// DropStaged drops the staged objects of an unfinished restore. It does nothing on a follower.
+func (s Service) DropStaged(ctx context.Context) {
+	err := s.Handler.Restorer.DropAbandoned(ctx, s.Store.View())
+	if err != nil && !errors.Is(err, consensus.ErrNotLeader) && ctx.Err() == nil {
+		s.Handler.Log.Warn("an unfinished restore could not be dropped; it is tried again", "error", err)
+	}
+}

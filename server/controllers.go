@@ -1,0 +1,172 @@
+package server
+
+import (
+	"context"
+	"crypto/x509"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/aggregator"
+	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/acme"
+	"github.com/holt-project/holt/server/controllers/apiservice"
+	"github.com/holt-project/holt/server/controllers/clusterroleaggregation"
+	"github.com/holt-project/holt/server/controllers/cronjob"
+	"github.com/holt-project/holt/server/controllers/daemonset"
+	"github.com/holt-project/holt/server/controllers/definitions"
+	"github.com/holt-project/holt/server/controllers/deployment"
+	"github.com/holt-project/holt/server/controllers/disruption"
+	"github.com/holt-project/holt/server/controllers/endpoints"
+	"github.com/holt-project/holt/server/controllers/endpointslice"
+	"github.com/holt-project/holt/server/controllers/endpointslicemirroring"
+	"github.com/holt-project/holt/server/controllers/ephemeral"
+	"github.com/holt-project/holt/server/controllers/eventttl"
+	"github.com/holt-project/holt/server/controllers/garbage"
+	"github.com/holt-project/holt/server/controllers/gateway"
+	"github.com/holt-project/holt/server/controllers/horizontalpodautoscaler"
+	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/controllers/job"
+	"github.com/holt-project/holt/server/controllers/loadbalancer"
+	"github.com/holt-project/holt/server/controllers/namespace"
+	"github.com/holt-project/holt/server/controllers/nodehealth"
+	"github.com/holt-project/holt/server/controllers/nodeipam"
+	"github.com/holt-project/holt/server/controllers/nodelifecycle"
+	"github.com/holt-project/holt/server/controllers/noderole"
+	"github.com/holt-project/holt/server/controllers/persistentvolume"
+	"github.com/holt-project/holt/server/controllers/podgc"
+	"github.com/holt-project/holt/server/controllers/policystatus"
+	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/controllers/resourcequota"
+	"github.com/holt-project/holt/server/controllers/rootca"
+	"github.com/holt-project/holt/server/controllers/serviceaccount"
+	"github.com/holt-project/holt/server/controllers/servicecidr"
+	"github.com/holt-project/holt/server/controllers/signing"
+	"github.com/holt-project/holt/server/controllers/statefulset"
+	"github.com/holt-project/holt/server/controllers/tokensecret"
+	"github.com/holt-project/holt/server/controllers/ttlafterfinished"
+	"github.com/holt-project/holt/server/controllers/volumeprotection"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/scheduler"
+	"github.com/holt-project/holt/server/sites"
+)
+
+// The leader runs the controllers of these five lists. A new controller goes into the first list that fits:
+//
+//	list                  for a controller that                                 webhooks, policies   holt plan
+//	nodeControllers       must work while nodes are lost                        no                   no
+//	workloadControllers   leads from a manifest to pods                         yes                  yes
+//	siteControllers       belongs to Ingresses or Gateways                      yes                  no
+//	serviceControllers    gives Services their addresses                        yes                  no
+//	otherControllers      does anything else                                    yes                  no
+//
+// The leader makes the lists anew for each term. holt plan also runs a scheduler of its own.
+
+// nodeControllers handle lost nodes. Their writes pass no webhook and no policy, because a webhook may run on a lost node.
+func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Detector, fencing *nodelifecycle.Agreement,
+	confirm fence.Confirm) []controllers.Controller {
+	return []controllers.Controller{
+		nodehealth.New(detector, cfg.GossipPort, time.Now()),
+		fencing.Controller(),
+		nodelifecycle.New(ctx, detector, confirm, cfg.UnreachableSeconds),
+	}
+}
+
+// workloadControllers lead from a manifest to pods. holt plan runs them on a fork of the state, so they must depend on
+// nothing but the view and the time.
+func workloadControllers(reg *kinds.Registry, authorityPEM []byte) []controllers.Controller {
+	return []controllers.Controller{
+		definitions.NewNaming(reg),
+		serviceaccount.New(),
+		rootca.New(authorityPEM),
+		resourcequota.New(namespaced(reg)),
+		deployment.New(),
+		replicaset.New(),
+		replicaset.NewReplicationControllers(),
+		statefulset.New(),
+		daemonset.New(),
+		job.New(),
+		disruption.New(reg),
+		ephemeral.New(),
+		persistentvolume.New(),
+	}
+}
+
+// siteControllers write the statuses of Ingresses and Gateways.
+func siteControllers(site sites.Sites) []controllers.Controller {
+	if site.Off {
+		return []controllers.Controller{ingress.NewRemoval(), acme.NewIngressConditions()}
+	}
+	return []controllers.Controller{
+		acme.NewIngressConditions(),
+		ingress.New(site.HostClaims()...),
+		gateway.New(site.Gateways),
+	}
+}
+
+// serviceControllers give Services their addresses.
+func serviceControllers(c *Config, site sites.Sites) []controllers.Controller {
+	return []controllers.Controller{
+		servicecidr.New(c.serviceCIDRs()),
+		servicecidr.NewAddresses(),
+		loadbalancer.New(loadbalancer.Config{Off: c.NoLoadBalancers, Ranges: c.LoadBalancerRanges, VirtualIP: c.VirtualIP,
+			Reserved: reservedPorts(c), Sites: site.PortClaims()}),
+	}
+}
+
+// otherControllers are the controllers that fit no other list.
+func otherControllers(cfg *Config, reg *kinds.Registry, authorityPEM []byte, issuer *tokens.Authority, webhooks admission.Dynamic,
+	c *clients) []controllers.Controller {
+	return []controllers.Controller{
+		nodeipam.New(cfg.clusterCIDRs()...),
+		noderole.New(),
+		podgc.New(podgc.Threshold),
+		scheduler.NewWithWebhooks(func() bool {
+			return webhooks.MayCall(reg.ByStore("pods"), admission.Create, "binding")
+		}),
+		cronjob.New(),
+		ttlafterfinished.New(),
+		horizontalpodautoscaler.New(reg, c.usage, c.customMetrics),
+		apiservice.NewAvailability(c.apiServers),
+		apiservice.NewAuthentication(authorityPEM, aggregator.AuthorityKey, aggregator.ProxyName),
+		endpointslice.New(),
+		endpoints.New(),
+		endpointslicemirroring.New(),
+		namespace.New(namespaced(reg), c.purger),
+		garbage.New(reg),
+		definitions.NewFinalizer(),
+		eventttl.New(),
+		clusterroleaggregation.New(),
+		policystatus.New(reg),
+		tokensecret.New(issuer, authorityPEM),
+		signing.New(signWithAuthority),
+		signing.NewPodRequestCleaner(),
+		rootca.NewTrustBundle(authorityPEM),
+		volumeprotection.NewClaims(),
+		volumeprotection.NewVolumes(),
+		volumeprotection.NewAttributes(),
+	}
+}
+
+// namespaced lists the resources of r that are in namespaces, and one name that stands for all custom resources.
+func namespaced(r *kinds.Registry) []string {
+	names := []string{kinds.CustomObjects}
+	for _, k := range r.All() {
+		if k.Namespaced {
+			names = append(names, k.GroupResource().String())
+		}
+	}
+	return names
+}
+
+// signWithAuthority signs with the key of the cluster's CA, which it reads from the view.
+func signWithAuthority(v fsm.View, template *x509.Certificate, public any) ([]byte, error) {
+	cluster, err := membership.LoadCluster(v)
+	if err != nil {
+		return nil, err
+	}
+	return cluster.Authority.SignTemplate(template, public)
+}

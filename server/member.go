@@ -1,0 +1,213 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/auth/oidc"
+	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/bootstrap"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/keyring"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/listener"
+	"github.com/holt-project/holt/server/metrics"
+	"github.com/holt-project/holt/server/peers"
+	"github.com/holt-project/holt/server/raftlog"
+	"github.com/holt-project/holt/server/virtualip"
+)
+
+// closeTimeout bounds the shutdown of Raft.
+const closeTimeout = 5 * time.Second
+
+// member holds the parts that make a server a member of its cluster and keep its state. No field changes after openMember.
+type member struct {
+	// identity holds the current certificate. serverTLS dials servers with it, and peerTLS dials servers and agents.
+	identity           *pki.Holder
+	serverTLS, peerTLS *tls.Config
+	authorityPEM       []byte
+	port               *listener.Listener
+	kinds              *kinds.Registry
+	store              *fsm.Store
+	raft               *consensus.Server
+	// keys encrypt the Raft log and snapshots. keyring rotates them.
+	keys    *encryption.Holder
+	keyring *keyring.Manager
+	gossip  *gossip.Pool
+	backups backup.Service
+}
+
+// openMember opens the ports and the Raft storage. If it fails, it leaves nothing open.
+func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, meters *metrics.Set) (*member, error) {
+	reg, keys := kinds.Builtin(), encryption.NewHolder(creds.ring)
+	store := fsm.New(reg.Schema(), 0)
+	identity, err := pki.NewHolder(creds.Identity)
+	if err != nil {
+		return nil, err
+	}
+	listenTLS, err := identity.ServerTLS()
+	if err != nil {
+		return nil, err
+	}
+	serverTLS, err := identity.ClientTLS()
+	if err != nil {
+		return nil, err
+	}
+	peerTLS, err := identity.PeerTLS()
+	if err != nil {
+		return nil, err
+	}
+	port, err := listener.Open(cfg.address(), listenTLS, serverTLS, isServer, cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := pki.Fingerprint(creds.AuthorityPEM)
+	if err != nil {
+		return nil, errors.Join(err, port.Close())
+	}
+	opened := answerWhileOpening(port, api.Config{NeedsCredentials: needsCredentials(issuers), Log: cfg.Log})
+	raft, err := consensus.Open(consensus.Config{
+		Name: cfg.Name, Address: cfg.address(), Cluster: cluster, DataDir: cfg.path(raftDir),
+		Transport: port.Streams(), Bootstrap: creds.initial != nil, Keys: keys, Log: cfg.Log,
+		Timing: consensus.Timing{Heartbeat: cfg.HeartbeatTimeout, Election: cfg.ElectionTimeout},
+	}, store)
+	opened()
+	if errors.Is(err, consensus.ErrForeign) {
+		err = fmt.Errorf("%w: choose another folder with --data-dir; keep this one, which may have the only copy of that state", err)
+	}
+	if err != nil {
+		return nil, errors.Join(withKeyAdvice(err, cfg.Keyring), port.Close())
+	}
+	rotation := keyring.New(keyring.Config{Name: cfg.Name, Path: cfg.Keyring, Keys: keys, Store: store, Cluster: raft,
+		Disk: raft, Encode: reg.ByStore("secrets").Encode, Transport: peers.Transport(serverTLS), Log: cfg.Log})
+	pool, err := gossip.Start(gossip.Config{Name: gossip.MemberName(pki.RoleServer, cfg.Name), Address: cfg.Bind.String(),
+		Port: int(cfg.GossipPort), Key: creds.gossipKey}, cfg.Log)
+	if err != nil {
+		err = fmt.Errorf("%w; if an agent on this machine has the port, add %s to its --join and restart it", err, cfg.url())
+		return nil, errors.Join(err, raft.Close(context.Background()), port.Close())
+	}
+	backups, err := newBackups(cfg, cluster, store, raft, keys, serverTLS, meters)
+	if err != nil {
+		return nil, errors.Join(err, pool.Close(), raft.Close(context.Background()), port.Close())
+	}
+	return &member{identity: identity, serverTLS: serverTLS, peerTLS: peerTLS, authorityPEM: creds.AuthorityPEM, port: port,
+		kinds: reg, store: store, raft: raft, keys: keys, keyring: rotation, gossip: pool, backups: backups}, nil
+}
+
+func (m *member) log() raftlog.Log { return raftlog.Log{Raft: m.raft} }
+
+func (m *member) state() raftlog.State { return raftlog.State{Store: m.store, Raft: m.raft} }
+
+// close closes Raft, gossip and the port, in this order.
+func (m *member) close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	return errors.Join(m.raft.Close(ctx), m.gossip.Close(), m.port.Close())
+}
+
+// isServer reports whether a TLS peer is a server of this cluster.
+func isServer(c tls.ConnectionState) bool {
+	return len(c.PeerCertificates) > 0 && auth.FromCertificate(c.PeerCertificates[0]).In(auth.ServersGroup)
+}
+
+// openingAfter is how long connections wait for the real API. Most servers have read their data folder by then.
+const openingAfter = time.Second
+
+// answerWhileOpening tells clients that the server is reading its data folder, until stop is called.
+func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
+	cfg.Start.CaughtUp = func(context.Context) error {
+		return fmt.Errorf("%w: it reads its data folder; its log shows the progress", consensus.ErrCatchingUp)
+	}
+	web, served := listener.NewHTTPServer(api.Opening(cfg), l.TLS().Clone(), cfg.Log), make(chan struct{})
+	web.HTTP.SetKeepAlivesEnabled(false)
+	timer := time.AfterFunc(openingAfter, func() {
+		defer close(served)
+		_ = web.HTTP.Serve(l.BorrowAPI()) // ends with the shutdown
+	})
+	return func() {
+		defer web.CancelRequests()
+		if !timer.Stop() {
+			web.Shutdown()
+			<-served
+		}
+	}
+}
+
+// newBackups wires the backups of a server. cluster is the fingerprint of the cluster's CA.
+func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.Server, keys *encryption.Holder,
+	serverTLS *tls.Config, meters *metrics.Set) (backup.Service, error) {
+	here := backup.Header{
+		Cluster: cluster, Server: cfg.Name, Holt: cfg.Version, Kubernetes: api.DefaultVersion.GitVersion,
+		ClusterCIDR: cfg.clusterCIDRs().String(), ServiceCIDR: cfg.serviceCIDRs().String(),
+	}
+	saver := backup.NewSaver(raftlog.State{Store: store, Raft: raft}, keys.Ring, here)
+	restorer := backup.NewRestorer(raftlog.Restore{Raft: raft}, keys.Ring, here, bootstrap.ClusterIdentity)
+	var schedule *backup.Schedule
+	if cfg.SnapshotInterval > 0 {
+		schedule = &backup.Schedule{Dir: cfg.SnapshotDir, Interval: cfg.SnapshotInterval, Keep: cfg.SnapshotKeep,
+			Saver: saver, Log: cfg.Log}
+		if cfg.SnapshotS3 != "" {
+			bucket, prefix, err := cfg.S3.Open(cfg.SnapshotS3)
+			if err != nil {
+				return backup.Service{}, fmt.Errorf("--snapshot-s3: %w", err)
+			}
+			schedule.Uploader = backup.NewUploader(bucket, prefix, here, cfg.SnapshotS3Keep)
+		}
+		for _, c := range schedule.Collectors() {
+			if err := meters.Register(c); err != nil {
+				return backup.Service{}, err
+			}
+		}
+	}
+	return backup.Service{Store: store, Handler: &backup.Handler{
+		Saver: saver, Restorer: restorer, Schedule: schedule,
+		Forwarder: admin.Forwarder{Leader: raft.Leader, Transport: peers.Transport(serverTLS)}, Allow: admin.Allowed, Log: cfg.Log,
+	}}, nil
+}
+
+// openVirtualIP lets the port listen on the virtual IP too. It returns nil if the server has no virtual IP.
+func openVirtualIP(cfg *Config, port *listener.Listener) (address *virtualip.Address, err error) {
+	if !cfg.VirtualIP.IsValid() {
+		return nil, nil
+	}
+	if err = port.AlsoOn(netip.AddrPortFrom(cfg.VirtualIP, cfg.Port)); err == nil {
+		address, err = virtualip.Open(cfg.VirtualIP, cfg.Bind, cfg.Log)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--virtual-ip %s: %w", cfg.VirtualIP, err)
+	}
+	return address, nil
+}
+
+// competeFor returns the service that competes for the virtual IP. It ends as soon as stopping does, so that another
+// server takes the address over while this server still answers. address may be nil.
+func competeFor(stopping context.Context, address *virtualip.Address, raft *consensus.Server, gossipPort uint16) service {
+	if address == nil {
+		return func(context.Context) {}
+	}
+	return func(ctx context.Context) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(stopping, cancel)()
+		address.Run(ctx, virtualip.Cluster{
+			KnowsLeader: func() bool { name, _, _ := raft.Leader(); return name != "" },
+			Members:     func() []netip.AddrPort { return peers.GossipPorts(raft.Members(), gossipPort) },
+		})
+	}
+}
+
+// Capabilities returns the formats and kinds of this build.
+func Capabilities() *consensus.Capabilities {
+	return consensus.CapabilitiesOf(fsm.New(kinds.Builtin().Schema(), 0))
+}

@@ -1,0 +1,80 @@
+package raftlog
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/consensus"
+)
+
+// Log is the Raft log for the API, admission and the controllers. They recognize its errors by their methods.
+type Log struct{ Raft *consensus.Server }
+
+// Propose calls consensus.Server.Propose and wraps its error.
+func (l Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
+	results, err := l.Raft.Propose(ctx, ops)
+	for i := range results {
+		if refused := results[i].Err; errors.Is(refused, consensus.ErrUnsupportedResource) {
+			results[i].Err = apierrors.NewServiceUnavailable(refused.Error())
+		}
+	}
+	return results, wrapConsensusError(err)
+}
+
+// quorumWait is how long a read waits for a majority of the servers, however much time its request has left.
+const quorumWait = 10 * time.Second
+
+// Linearize calls consensus.Server.Linearize and wraps its error.
+func (l Log) Linearize(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, quorumWait)
+	defer cancel()
+	return wrapConsensusError(l.Raft.Linearize(ctx))
+}
+
+// Settle calls consensus.Server.Settle and wraps its error.
+func (l Log) Settle(ctx context.Context) (uint64, error) {
+	term, err := l.Raft.Settle(ctx)
+	return term, wrapConsensusError(err)
+}
+
+// Timed is a Log that reports the duration of each proposal.
+type Timed struct {
+	Log
+	Committed func(time.Duration)
+}
+
+// Propose calls Log.Propose, and then Committed.
+func (t Timed) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
+	began := time.Now()
+	results, err := t.Log.Propose(ctx, ops)
+	t.Committed(time.Since(began))
+	return results, err
+}
+
+// consensusError gives an error of consensus the methods that the API looks for.
+type consensusError struct{ error }
+
+func (e consensusError) Unwrap() error { return e.error }
+
+func (e consensusError) NotLeader() bool { return errors.Is(e.error, consensus.ErrNotLeader) }
+
+func (e consensusError) NoQuorum() bool {
+	return errors.Is(e.error, consensus.ErrNoQuorum) || errors.Is(e.error, consensus.ErrClosed)
+}
+
+func (e consensusError) TooLarge() bool { return errors.Is(e.error, consensus.ErrTooLarge) }
+
+func (e consensusError) Overloaded() bool { return errors.Is(e.error, consensus.ErrOverloaded) }
+
+func (e consensusError) UnknownOutcome() bool { return errors.Is(e.error, consensus.ErrUnknownOutcome) }
+
+func wrapConsensusError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return consensusError{err}
+}

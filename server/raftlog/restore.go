@@ -1,0 +1,26 @@
+package raftlog
+
+import (
+	"context"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/consensus"
+)
+
+// Restore is the Raft log as the restore of a backup needs it.
+type Restore struct{ Raft *consensus.Server }
+
+// ProposeCommand proposes one step of a restore.
+func (l Restore) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error) {
+	return l.Raft.ProposeCommand(ctx, c)
+}
+
+// TakesLarge fails unless all servers can stage the objects of a large backup.
+func (l Restore) TakesLarge(ctx context.Context) error {
+	return l.Raft.AllKnow(ctx, consensus.ObjectStaging)
+}
+
+// Stores fails unless all servers can store the resource.
+func (l Restore) Stores(ctx context.Context, resource string) error {
+	return l.Raft.Group().AllStore(ctx, resource)
+}

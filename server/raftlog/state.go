@@ -1,0 +1,20 @@
+package raftlog
+
+import (
+	"context"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/consensus"
+)
+
+// State is the local store, with the way to bring it up to date.
+type State struct {
+	Store *fsm.Store
+	Raft  *consensus.Server
+}
+
+// View returns this server's current view, which may be stale.
+func (s State) View() fsm.View { return s.Store.View() }
+
+// Linearize waits until the store has every committed write. Unlike Log.Linearize, it has no time limit of its own.
+func (s State) Linearize(ctx context.Context) error { return s.Raft.Linearize(ctx) }

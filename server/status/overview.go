@@ -1,0 +1,88 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/sites/sitefeed"
+)
+
+// overviewTimeout bounds each wait for other servers.
+const overviewTimeout = 2 * time.Second
+
+// Overview serves the report of holt status. The API admits only users that may list all resources.
+func (r *Reporter) Overview(sites []sitefeed.Source, peers http.RoundTripper) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET "+overview.Path, func(w http.ResponseWriter, req *http.Request) {
+		ctx, cancel := context.WithTimeout(req.Context(), overviewTimeout)
+		defer cancel()
+		var wg sync.WaitGroup
+		wg.Go(func() { _ = r.cfg.Raft.Linearize(ctx) }) // without a leader the report shows this server's state
+		servers := describeServers(req.Context(), r.cfg.Raft.Group().Observe(req.Context()), peers)
+		wg.Wait()
+		leader, _, _ := r.cfg.Raft.Leader()
+		admin.WriteJSON(w, http.StatusOK, overview.Build(overview.Input{Server: r.cfg.Name, Leader: leader, Servers: servers,
+			View: r.cfg.Store.View(), Sites: sites, Now: time.Now()}))
+	})
+	return mux
+}
+
+func describeServers(ctx context.Context, members []consensus.Observed, peers http.RoundTripper) []overview.Server {
+	var last uint64
+	for _, m := range members {
+		if m.Health != nil {
+			last = max(last, m.Health.Last)
+		}
+	}
+	servers := make([]overview.Server, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		out := &servers[i]
+		if *out = (overview.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil}); !out.Alive {
+			continue
+		}
+		out.Lag = last - min(last, m.Health.Applied)
+		wg.Go(func() {
+			st, ok := fetchStatus(ctx, peers, m.Address)
+			if ok {
+				out.Version, out.BackupSeconds, out.Problems = cmp.Or(st.Version, "older"), st.BackupSeconds, st.Problems
+				out.Elections = st.Elections
+			}
+			if ok && st.Backups != nil {
+				out.LastBackup, out.BackupError = st.Backups.Newest, st.Backups.Error
+				if copies := st.Backups.S3; copies != nil {
+					out.S3Folder, out.LastS3Backup, out.S3Error = copies.Dir, copies.Newest, copies.Error
+				}
+			}
+		})
+	}
+	wg.Wait()
+	slices.SortFunc(servers, func(a, b overview.Server) int { return cmp.Compare(a.Name, b.Name) })
+	return servers
+}
+
+func fetchStatus(ctx context.Context, peers http.RoundTripper, address string) (st Status, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+address+join.PathStatus, nil)
+	if err != nil {
+		return st, false
+	}
+	resp, err := peers.RoundTrip(req)
+	if err != nil {
+		return st, false
+	}
+	defer resp.Body.Close()
+	ok = resp.StatusCode == http.StatusOK && json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&st) == nil
+	return st, ok
+}
