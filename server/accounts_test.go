@@ -60,6 +60,8 @@ func bearing(t *testing.T, c server.Config, token, method, path string) (int, []
 }
 
 func TestTokensAreGoodOnAllServers(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	first := config(t, "s1")
 	run(t, first)
 	second := config(t, "s2")
@@ -100,6 +102,7 @@ func TestTokensAreGoodOnAllServers(t *testing.T) {
 
 // The keys survive a restart: pods do not notice one.
 func TestTokensAreGoodAfterARestart(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	stop := run(t, c)
 	robot := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "robot"}}

@@ -66,6 +66,7 @@ func metricsServer(t *testing.T, cl *client.Client) int32 {
 }
 
 func TestAPIServiceReplacesBuiltinMetrics(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	cl, ctx := api(t, c), t.Context()
@@ -144,6 +145,7 @@ func TestAPIServiceReplacesBuiltinMetrics(t *testing.T) {
 }
 
 func TestFrontProxyCAIsCreatedIfMissingAndOutlivesARestore(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	stop := run(t, c)
 	cl, ctx := api(t, c), t.Context()

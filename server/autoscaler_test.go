@@ -9,6 +9,7 @@ import (
 )
 
 func TestAutoscalerScalesACustomResource(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	cl := api(t, c)

@@ -105,6 +105,8 @@ func countersThere(t *testing.T, c server.Config) int {
 }
 
 func TestSaveWhileWriting(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	all, _ := three(t)
 	ordered := leaders(t, all)
 	stop := counters(t, ordered[0])
@@ -167,6 +169,8 @@ func opened(t *testing.T, path string, ring encryption.Ring) *fsm.Store {
 }
 
 func TestRestore(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	all, _ := three(t)
 	ordered := leaders(t, all)
 	cl, ctx := api(t, ordered[2]), t.Context()
@@ -264,8 +268,10 @@ func watched(ctx context.Context, cl *client.Client, revision uint64) string {
 	}
 }
 
-// TestLeaderLostDuringARestore: whenever the leader goes, what is there afterwards is the old state or the new one.
+// Whenever the leader stops during a restore, the cluster afterwards has the old state or the new state.
 func TestLeaderLostDuringARestore(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	all, stops := three(t)
 	stop := counters(t, all[0])
 	file := filepath.Join(t.TempDir(), "f")
@@ -316,6 +322,7 @@ func TestLeaderLostDuringARestore(t *testing.T) {
 }
 
 func TestRestoreFromAnotherCluster(t *testing.T) {
+	t.Parallel()
 	theirs, ours := config(t, "s1"), config(t, "s1")
 	run(t, theirs)
 	run(t, ours)
@@ -349,6 +356,7 @@ func TestRestoreFromAnotherCluster(t *testing.T) {
 }
 
 func TestSnapshotsAreForAdministrators(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	c.SnapshotInterval, c.SnapshotKeep = time.Hour, 2
 	run(t, c)

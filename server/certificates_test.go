@@ -26,6 +26,7 @@ import (
 
 // An approved request yields a certificate that authenticates the user it names.
 func TestApprovedRequestsAreSigned(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	cl, ctx := api(t, c), t.Context()
@@ -84,8 +85,9 @@ func visit(t *testing.T, c server.Config, certs ...tls.Certificate) int {
 	return res.StatusCode
 }
 
-// What every cluster has is there from the beginning, as Kubernetes has it.
+// A new cluster has Kubernetes' default objects as soon as its server is ready.
 func TestFirstObjects(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	cl, ctx := api(t, c), t.Context()

@@ -16,6 +16,7 @@ import (
 
 // Only a user with the right to get a pod may ask why it has no node.
 func TestWhy(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	cl := api(t, c)

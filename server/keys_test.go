@@ -75,7 +75,7 @@ func settled(t *testing.T, cl *client.Client, servers int, id string) {
 	})
 }
 
-// eventually waits for a condition that must come; the deadline says nothing of how fast.
+// eventually polls until the condition holds. Its deadline only ends a test that hangs.
 func eventually(t *testing.T, condition func() bool) {
 	t.Helper()
 	deadline, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -123,6 +123,8 @@ func holders(t *testing.T, c server.Config, text string) (found []string) {
 }
 
 func TestKeysRotate(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	all, stops := three(t)
 	cl, ctx := api(t, all[2]), t.Context() // a follower passes on what the leader has to do
 	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "s"}, Data: map[string][]byte{"p": []byte(password)}}
@@ -202,6 +204,7 @@ func restart(t *testing.T, all []server.Config) {
 }
 
 func TestServerWithoutItsKeys(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	stop := run(t, c)
 	stop()
@@ -256,6 +259,7 @@ func write(path string, ring encryption.Ring) error {
 
 // A listing that names keys which no server has, as after the restoration of an old backup, is replaced.
 func TestLostKeysAreListedNoMore(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	cl, ctx := api(t, c), t.Context()

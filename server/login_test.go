@@ -45,6 +45,8 @@ func documentedLogin(t *testing.T, issuer *oidctest.Issuer) string {
 }
 
 func TestLoginByOIDC(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	issuer := oidctest.Start(t)
 	first, second := config(t, "s1"), config(t, "s2")
 	first.Authentication.ConfigFile = documentedLogin(t, issuer)
@@ -90,6 +92,7 @@ func TestLoginByOIDC(t *testing.T) {
 }
 
 func TestRevokedTokenAdmitsNobody(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	admin := api(t, c)
@@ -121,6 +124,7 @@ func joinAgent(t *testing.T, c server.Config, name string) (pki.Identity, error)
 }
 
 func TestRevokedNodeStaysOut(t *testing.T) {
+	t.Parallel()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -163,6 +167,7 @@ func TestRevokedNodeStaysOut(t *testing.T) {
 }
 
 func TestAgentGetsNoNameOfTheAPI(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	c.TLSSANs = []string{"api.test"}
 	run(t, c)

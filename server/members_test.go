@@ -20,7 +20,7 @@ import (
 	"github.com/holt-project/holt/server/membership"
 )
 
-// patience bounds waits that must end; no test says how fast.
+// patience ends a test that hangs. No test asserts a speed.
 const patience = time.Minute
 
 // joining is the configuration of a server that joins the cluster of first.
@@ -84,6 +84,8 @@ func members(t *testing.T, c *client.Client) map[string]membership.MemberStatus 
 }
 
 func TestServersComeAndGo(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	first := config(t, "s1")
 	first.HeartbeatTimeout, first.ElectionTimeout = 2*time.Second, 2*time.Second // a busy machine must not cause an election
 	run(t, first)
@@ -150,6 +152,7 @@ func checkOnlyAdministrators(t *testing.T, c server.Config) {
 }
 
 func TestLastServerStays(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	err := api(t, c).Do(t.Context(), client.Request{Method: http.MethodDelete, Path: "/holt/v1/members/s1", Query: "force=true"}, nil)
@@ -163,6 +166,8 @@ func TestLastServerStays(t *testing.T) {
 }
 
 func TestRecover(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	first := config(t, "s1")
 	stops := []func(){run(t, first)}
 	second, third := joining(t, first, "s2"), joining(t, first, "s3")
@@ -215,6 +220,7 @@ func TestRecover(t *testing.T) {
 }
 
 func TestStateOfAnotherClusterIsRefused(t *testing.T) {
+	t.Parallel()
 	one, other := config(t, "s1"), config(t, "s1")
 	run(t, one)()
 	run(t, other)()

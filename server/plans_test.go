@@ -52,6 +52,7 @@ func newWorkload(replicas int, argument string) string {
 }
 
 func TestAPlanCallsWebhooksAsADryRunAndWritesNothing(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
 	cl := api(t, c)
@@ -94,6 +95,7 @@ func TestAPlanCallsWebhooksAsADryRunAndWritesNothing(t *testing.T) {
 }
 
 func TestAPlanIsBounded(t *testing.T) {
+	slow(t)
 	c := config(t, "s1")
 	run(t, c)
 	r, err := awaitPlan(t, api(t, c), newWorkload(1e9, strings.Repeat("x", 200<<10)))

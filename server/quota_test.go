@@ -34,8 +34,8 @@ func hungry(name string) *corev1.Pod {
 			Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("500m")}}}}}}
 }
 
-// race has 50 clients create a pod each, a third of them on each server, and returns how many were let in. A create whose
-// outcome a client was not told is tried again.
+// race has 50 clients create a pod each, a third of them on each server, and returns how many were let in. A create with
+// an unknown outcome is repeated.
 func race(t *testing.T, all []server.Config, prefix string, created func()) int {
 	t.Helper()
 	clients := make([]*client.Client, len(all))
@@ -48,7 +48,15 @@ func race(t *testing.T, all []server.Config, prefix string, created func()) int 
 		wg.Go(func() {
 			name := fmt.Sprintf("%s-%d", prefix, i)
 			for t.Context().Err() == nil {
-				switch err := clients[i%len(clients)].Create(t.Context(), pods, hungry(name)); {
+				cl := clients[i%len(clients)]
+				err := cl.Create(t.Context(), pods, hungry(name))
+				if apierrors.IsForbidden(err) {
+					// An earlier attempt may have created the pod. A full quota refuses the repeat before the store sees it.
+					if found := cl.Get(t.Context(), pods, "default", name, &corev1.Pod{}); !apierrors.IsNotFound(found) {
+						err = found
+					}
+				}
+				switch {
 				case err == nil, apierrors.IsAlreadyExists(err):
 					in.Add(1)
 					created()
@@ -82,6 +90,7 @@ func shown(t *testing.T, cl *client.Client, want map[corev1.ResourceName]string)
 }
 
 func TestQuotaIsExactOnAllServers(t *testing.T) {
+	slow(t)
 	all, _ := three(t)
 	cl := api(t, all[1])
 	if err := cl.Create(t.Context(), quotas, limit("requests.cpu", "5", "default")); err != nil {
@@ -94,6 +103,7 @@ func TestQuotaIsExactOnAllServers(t *testing.T) {
 }
 
 func TestQuotaIsExactWhenTheLeaderGoes(t *testing.T) {
+	slow(t)
 	all, stops := three(t)
 	byName := map[string]func(){}
 	for i, c := range all {

@@ -45,6 +45,8 @@ func saved(t *testing.T, cl *client.Client) ([]byte, backup.Header) {
 }
 
 func TestRestoreIntoAnEmptyFolder(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	first := config(t, "s1")
 	stopFirst := run(t, first)
 	second := joining(t, first, "s2")
@@ -104,6 +106,7 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 }
 
 func TestALargeRestoreIsInterrupted(t *testing.T) {
+	slow(t)
 	all, stops := three(t)
 	ordered := leaders(t, all)
 	cl := api(t, ordered[1])
@@ -158,6 +161,8 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 }
 
 func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	local, uploading := config(t, "s1"), config(t, "s1")
 	uploading.SnapshotInterval, uploading.SnapshotKeep = time.Hour, 1
 	uploading.SnapshotS3, uploading.SnapshotS3Keep, uploading.S3 = "s3://bucket/prod/", 1, s3test.New(t).Config

@@ -26,12 +26,19 @@ import (
 	"github.com/holt-project/holt/server"
 )
 
-// A question of gossip that is under way when a pool is closed ends by itself within its deadline of two seconds; the
-// library does not wait for it.
+// memberlist does not wait for its running probes when a pool is closed. They end by themselves within two seconds.
 func TestMain(m *testing.M) {
 	const library = "github.com/hashicorp/memberlist.(*Memberlist)."
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(library+"pushPull"), goleak.IgnoreAnyFunction(library+"probe"),
 		goleak.IgnoreAnyFunction(library+"pushPullTrigger"), goleak.IgnoreAnyFunction(library+"triggerFunc"))
+}
+
+// slow skips a test under -short. It marks the tests that may take more than five seconds.
+func slow(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes more than five seconds")
+	}
 }
 
 // config describes a server on a loopback address of its own.
@@ -103,6 +110,7 @@ func note(name string) *corev1.ConfigMap {
 }
 
 func TestOneServer(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	stop := run(t, c)
 	cl := api(t, c)
@@ -206,6 +214,7 @@ func tokenSecret(t *testing.T, c server.Config) string {
 }
 
 func TestBootstrapIsCompletedAfterACrash(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	stop := run(t, c)
 	token := readToken(t, c, "server-token")
@@ -259,6 +268,8 @@ func TestBootstrapIsCompletedAfterACrash(t *testing.T) {
 }
 
 func TestThreeServers(t *testing.T) {
+	slow(t)
+	t.Parallel()
 	first := config(t, "s1")
 	stops := []func(){run(t, first)}
 	all := []server.Config{first}
@@ -302,6 +313,7 @@ func TestThreeServers(t *testing.T) {
 
 // A server counts what it does, and records who asked for it.
 func TestMetricsAndAuditLog(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	c.AuditLog.Path = filepath.Join(t.TempDir(), "audit.log")
 	stop := run(t, c)
@@ -335,6 +347,7 @@ func TestMetricsAndAuditLog(t *testing.T) {
 }
 
 func TestMistakesAreToldAtOnce(t *testing.T) {
+	t.Parallel()
 	err := server.Run(t.Context(), server.Config{
 		Name: "Not A Name", Join: []string{"http://x", "ok"}, UnreachableSeconds: -1, DeadServerAfter: 1,
 		ClusterCIDR: netip.MustParsePrefix("10.0.0.0/8"), ServiceCIDR: netip.MustParsePrefix("10.1.0.0/30"),

@@ -79,6 +79,7 @@ func openSiteFeed(t *testing.T, node *client.Client, digest string) func() feed.
 }
 
 func TestOnlyServingNodesGetTheSecretsOfSites(t *testing.T) {
+	t.Parallel()
 	c, ctx := config(t, "s1"), t.Context()
 	run(t, c)
 	admin := api(t, c)
@@ -157,6 +158,7 @@ func TestOnlyServingNodesGetTheSecretsOfSites(t *testing.T) {
 }
 
 func TestAdmissionOfIngresses(t *testing.T) {
+	t.Parallel()
 	c, ctx := config(t, "s1"), t.Context()
 	run(t, c)
 	admin, older := api(t, c), ingresstest.New("older", "Prefix old.example/ a")
@@ -176,6 +178,7 @@ func TestAdmissionOfIngresses(t *testing.T) {
 }
 
 func TestWithoutSitesTheFeedIsEmpty(t *testing.T) {
+	t.Parallel()
 	c := config(t, "s1")
 	c.NoSites = true
 	run(t, c)
