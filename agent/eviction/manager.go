@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
@@ -229,7 +230,7 @@ func (m *Manager) endGreedy(ctx context.Context) bool {
 func (m *Manager) active(usage map[types.UID]nodestats.Pod) []*corev1.Pod {
 	return slices.DeleteFunc(slices.Clone(m.parts.List()), func(pod *corev1.Pod) bool {
 		_, measured := usage[pod.UID]
-		return !measured || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+		return !measured || podrules.HasEnded(pod)
 	})
 }
 

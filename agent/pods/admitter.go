@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/fit"
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/resources"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // admitter decides whether new pods fit beside the node's other pods. It decides on one pod at a time, so two pods never get
@@ -81,7 +82,7 @@ func (a *admitter) decide(pod *corev1.Pod, node *corev1.Node, wake func()) decis
 // ahead of this pod. leaving pods are ending, and may still hold their ports. a.mu is held.
 func (a *admitter) others(pod *corev1.Pod) (staying, withQueue podSet, leaving []*corev1.Pod) {
 	desired := a.desired()
-	wanted := func(p *corev1.Pod) bool { return p != nil && p.DeletionTimestamp == nil && !ended(p) }
+	wanted := func(p *corev1.Pod) bool { return p != nil && p.DeletionTimestamp == nil && !podrules.HasEnded(p) }
 	for uid, other := range desired {
 		d, decided := a.decided[uid]
 		switch {

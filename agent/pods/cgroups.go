@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/shim/cgroup"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // podsIOWeight is the disk weight of all pods together. System services have 100, so a server's log comes first.
@@ -35,7 +36,7 @@ func (c *nodeCgroups) apply(pods map[types.UID]*corev1.Pod) {
 	root := c.cfg.CgroupRoot
 	burstable := int64(0)
 	for _, pod := range pods {
-		if oci.QOS(pod) == corev1.PodQOSBurstable && !ended(pod) {
+		if oci.QOS(pod) == corev1.PodQOSBurstable && !podrules.HasEnded(pod) {
 			request := oci.PodRequest(pod, corev1.ResourceCPU)
 			burstable += request.MilliValue()
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Manager runs the pods of a node.
@@ -178,7 +179,7 @@ func (m *Manager) reconcile(ctx context.Context, group *sync.WaitGroup) {
 	m.admitter.podsChanged(desired)
 	m.mu.Lock()
 	for uid, pod := range desired {
-		if m.workers[uid] == nil && !ended(pod) {
+		if m.workers[uid] == nil && !podrules.HasEnded(pod) {
 			m.allocations.set(pod) // before a resize that came with the new pod can take its room
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -244,7 +245,7 @@ func (box *sandbox) againFromStart(pod *corev1.Pod) {
 		if f == nil {
 			continue
 		}
-		if f.Begun = false; f.Ended == nil || status.Sidecar(c) { // the next attempt may be noted already
+		if f.Begun = false; f.Ended == nil || podrules.IsSidecar(c) { // the next attempt may be noted already
 			continue
 		}
 		f.Again()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -67,7 +68,7 @@ func (t *terminator) applyEviction(pod *corev1.Pod) error {
 		return nil
 	}
 	t.state.rec.Grace = &v.grace
-	if facts := &t.state.rec.Facts; pod != nil && t.state.rec.Stage == syncing && facts.Failure == nil && !ended(pod) && !facts.Complete(pod) {
+	if facts := &t.state.rec.Facts; pod != nil && t.state.rec.Stage == syncing && facts.Failure == nil && !podrules.HasEnded(pod) && !facts.Complete(pod) {
 		facts.Failure = &v.why
 		t.state.event("", corev1.EventTypeWarning, v.why.Reason, v.why.Message)
 	}
@@ -97,7 +98,7 @@ func (p *podState) terminationReason(pod *corev1.Pod, gone bool) string {
 		return "the pod was removed"
 	case pod.DeletionTimestamp != nil:
 		return deletionCause(pod)
-	case ended(pod):
+	case podrules.HasEnded(pod):
 		return "the pod's phase in the API is " + string(pod.Status.Phase)
 	case p.rec.Facts.Failure != nil:
 		return p.rec.Facts.Failure.Reason + ": " + strings.TrimSpace(p.rec.Facts.Failure.Message)
@@ -105,11 +106,6 @@ func (p *podState) terminationReason(pod *corev1.Pod, gone bool) string {
 		return "the pod's other containers have ended"
 	}
 	return ""
-}
-
-// ended reports whether the pod's phase in the API is final.
-func ended(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
 }
 
 // 2. The grace period begins: the pod is terminating.
@@ -269,7 +265,7 @@ func (k *containerKiller) forget(id string) {
 
 // turn reports whether a container may get its stop signal. Sidecars stop last, in the reverse order of their start.
 func (t *terminator) turn(pod *corev1.Pod, name string) bool {
-	if c := findContainer(pod, name); c == nil || !status.Sidecar(c) || mainContainer(pod, name) {
+	if c := findContainer(pod, name); c == nil || !podrules.IsSidecar(c) || mainContainer(pod, name) {
 		return true
 	}
 	for other, f := range t.state.rec.Facts.Containers {
@@ -277,7 +273,7 @@ func (t *terminator) turn(pod *corev1.Pod, name string) bool {
 			continue
 		}
 		c := findContainer(pod, other)
-		if c == nil || !status.Sidecar(c) || mainContainer(pod, other) || initIndex(pod, other) > initIndex(pod, name) {
+		if c == nil || !podrules.IsSidecar(c) || mainContainer(pod, other) || initIndex(pod, other) > initIndex(pod, name) {
 			return false
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -232,7 +233,7 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 		pod.UID = w.state.uid
 	}
 	rec := newRecord(pod, w.m.cfg.NodeIPs.Strings())
-	if gone || pod.DeletionTimestamp != nil || ended(pod) {
+	if gone || pod.DeletionTimestamp != nil || podrules.HasEnded(pod) {
 		w.state.silent = true
 		rec.Stage = terminating // nothing runs, so that it is released at once
 	}

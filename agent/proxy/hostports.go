@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // UpdateHostPorts serves the host ports of the pods that have an address, which addrs gives by UID.
@@ -28,7 +29,7 @@ func (p *Proxy) UpdateHostPorts(pods []*corev1.Pod, addrs map[string]dualstack.A
 	var routes []*route
 	counted := map[types.NamespacedName]*stats{}
 	for _, pod := range pods {
-		if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
+		if podrules.HasEnded(pod) {
 			continue
 		}
 		for _, port := range p.cfg.hostPorts(pod) {
@@ -63,13 +64,8 @@ func (c *Config) hostPorts(pod *corev1.Pod) []hostPort {
 		return nil
 	}
 	var ports []corev1.ContainerPort
-	for i := range pod.Spec.Containers {
-		ports = append(ports, pod.Spec.Containers[i].Ports...)
-	}
-	for i := range pod.Spec.InitContainers {
-		if sidecar := &pod.Spec.InitContainers[i]; value(sidecar.RestartPolicy) == corev1.ContainerRestartPolicyAlways {
-			ports = append(ports, sidecar.Ports...)
-		}
+	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
+		ports = append(ports, c.Ports...)
 	}
 	var out []hostPort
 	for _, port := range ports {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/status"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // What is told, in the kubelet's words.
@@ -164,7 +165,7 @@ func (m *Manager) endAll(ctx context.Context) {
 		}
 		var over []<-chan struct{}
 		for _, pod := range m.parts.List() {
-			if oci.Critical(pod) == critical && pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed {
+			if oci.Critical(pod) == critical && !podrules.HasEnded(pod) {
 				over = append(over, m.parts.Pods().End(pod.UID, status.Failure{Reason: terminated, Message: terminatedWords, Disrupted: true},
 					max(period-telling, period/2)))
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/linux/fdstore"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -142,7 +143,7 @@ func (p *portSockets) listen(port uint16) (net.Listener, error) {
 // podWithHostPort returns the first name among the pods that use a TCP port of the node, or "".
 func podWithHostPort(pods []*corev1.Pod, port uint16) (first string) {
 	for _, pod := range pods {
-		if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
+		if podrules.HasEnded(pod) {
 			continue
 		}
 		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {

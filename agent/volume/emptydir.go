@@ -11,6 +11,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 var emptyDirType = volumeType{
@@ -82,7 +84,7 @@ func memoryLimit(pod *corev1.Pod) int64 {
 		if limit == 0 {
 			return 0
 		}
-		if c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways {
+		if podrules.IsSidecar(c) {
 			sum += limit
 		} else {
 			largest = max(largest, sum+limit)

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 var (
@@ -73,7 +74,7 @@ func (c *cluster) podsToEvict(ctx context.Context, node string) ([]corev1.Pod, e
 	return slices.DeleteFunc(l.Items, func(pod corev1.Pod) bool {
 		owner := metav1.GetControllerOf(&pod)
 		return owner != nil && owner.Kind == "DaemonSet" || pod.Annotations[corev1.MirrorPodAnnotationKey] != "" ||
-			pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+			podrules.HasEnded(&pod)
 	}), err
 }
 

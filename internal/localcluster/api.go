@@ -14,6 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	clientcmdv1 "k8s.io/client-go/tools/clientcmd/api/v1"
 	"sigs.k8s.io/yaml"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // API is what this package asks the servers.
@@ -75,12 +77,7 @@ func (c *restAPI) ReadyNodes(ctx context.Context) (map[string]bool, error) {
 		}
 		ready := map[string]bool{}
 		for _, node := range nodes.Items {
-			ready[node.Name] = false
-			for _, condition := range node.Status.Conditions {
-				if condition.Type == corev1.NodeReady {
-					ready[node.Name] = condition.Status == corev1.ConditionTrue
-				}
-			}
+			ready[node.Name] = podrules.NodeReady(&node)
 		}
 		return ready, nil
 	}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
@@ -164,13 +165,10 @@ func nodeRow(obj fsm.Value, now time.Time) []any {
 
 func nodeStatus(n *corev1.Node) string {
 	status := "Unknown"
-	for _, c := range n.Status.Conditions {
-		if c.Type != corev1.NodeReady {
-			continue
-		}
-		if status = "NotReady"; c.Status == corev1.ConditionTrue {
-			status = "Ready"
-		}
+	if podrules.NodeReady(n) {
+		status = "Ready"
+	} else if podrules.NodeReadyCondition(n) != nil {
+		status = "NotReady"
 	}
 	if n.Spec.Unschedulable {
 		status += ",SchedulingDisabled"

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -122,7 +123,7 @@ func validatePod(obj fsm.Value) field.ErrorList {
 // twice gets a second at least, so its object stays until its node confirms the end.
 func podGrace(obj fsm.Value) int64 {
 	p := obj.(*corev1.Pod)
-	if p.Spec.NodeName == "" || p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed {
+	if p.Spec.NodeName == "" || podrules.HasEnded(p) {
 		return 0
 	}
 	if p.Spec.TerminationGracePeriodSeconds == nil {

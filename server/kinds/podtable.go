@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 func podColumns() []metav1.TableColumnDefinition {
@@ -78,8 +79,8 @@ type summary struct {
 func summarize(p *corev1.Pod) summary {
 	sidecars := map[string]bool{}
 	for i := range p.Spec.InitContainers {
-		if policy := p.Spec.InitContainers[i].RestartPolicy; policy != nil && *policy == corev1.ContainerRestartPolicyAlways {
-			sidecars[p.Spec.InitContainers[i].Name] = true
+		if c := &p.Spec.InitContainers[i]; podrules.IsSidecar(c) {
+			sidecars[c.Name] = true
 		}
 	}
 	s := summary{status: string(p.Status.Phase), total: len(p.Spec.Containers) + len(sidecars)}
@@ -97,7 +98,7 @@ func summarize(p *corev1.Pod) summary {
 		switch {
 		case p.Status.Reason == "NodeLost":
 			s.status = "Unknown"
-		case p.Status.Phase != corev1.PodFailed && p.Status.Phase != corev1.PodSucceeded:
+		case !podrules.HasEnded(p):
 			s.status = "Terminating"
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // cause is why a pod or a workload is not as desired.
@@ -26,10 +27,6 @@ func (c cause) severity() Severity {
 	return Warning
 }
 
-func ended(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
-}
-
 func podCondition(pod *corev1.Pod, t corev1.PodConditionType) corev1.PodCondition {
 	for _, c := range pod.Status.Conditions {
 		if c.Type == t {
@@ -44,7 +41,7 @@ func checkPods(r *Report, v fsm.View) map[types.UID]cause {
 	causes := map[types.UID]cause{}
 	for pod := range list[*corev1.Pod](v, "pods") {
 		ready := podCondition(pod, corev1.PodReady).Status == corev1.ConditionTrue
-		if !ended(pod) {
+		if !podrules.HasEnded(pod) {
 			r.Pods.add(ready)
 		}
 		if ready || pod.Status.Phase == corev1.PodSucceeded {
@@ -54,7 +51,7 @@ func checkPods(r *Report, v fsm.View) map[types.UID]cause {
 		case owner == "":
 			c := podCause(pod)
 			r.add(c.severity(), pod.Namespace, "pod/"+pod.Name, c.reason, c.command)
-		case !ended(pod) && !causes[owner].stuck:
+		case !podrules.HasEnded(pod) && !causes[owner].stuck:
 			causes[owner] = podCause(pod)
 		}
 	}
@@ -84,7 +81,7 @@ func controllerOfKind(obj metav1.Object, kind string) *metav1.OwnerReference {
 
 func podCause(pod *corev1.Pod) cause {
 	describe := "kubectl describe pod/" + pod.Name
-	if ended(pod) {
+	if podrules.HasEnded(pod) {
 		return cause{joined("has failed", pod.Status.Message), describe, false}
 	}
 	if pod.Spec.NodeName == "" {

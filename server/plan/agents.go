@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
@@ -40,7 +41,7 @@ func (a *agents) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Pla
 		}
 		if len(pod.Finalizers) == 0 {
 			p.ForceDelete("pods", pod.DeepCopy())
-		} else if !podutil.Ended(pod) {
+		} else if !podrules.HasEnded(pod) {
 			p.UpdateStatus("pods", withStatus(pod, corev1.PodFailed, corev1.ConditionFalse, now))
 		}
 	case pod.Status.Phase == corev1.PodPending && (old == nil || old.Spec.NodeName == ""):

@@ -11,19 +11,15 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
-
-// ended reports whether a pod has nothing left of what it was given.
-func ended(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
-}
 
 // Expires returns when an object that is being deleted takes nothing more although it is still there: a pod that has had
 // twice its grace is on a node that is lost, and must not keep its owner from replacing it. false is never.
 func Expires(obj fsm.Value) (time.Time, bool) {
 	pod, ok := obj.(*corev1.Pod)
-	if !ok || ended(pod) || pod.DeletionTimestamp == nil || pod.DeletionGracePeriodSeconds == nil {
+	if !ok || podrules.HasEnded(pod) || pod.DeletionTimestamp == nil || pod.DeletionGracePeriodSeconds == nil {
 		return time.Time{}, false
 	}
 	return pod.DeletionTimestamp.Add(time.Duration(*pod.DeletionGracePeriodSeconds) * time.Second), true

@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -19,7 +20,7 @@ func usage(kind string, obj fsm.Value, limited corev1.ResourceList, now time.Tim
 	}
 	switch obj := obj.(type) {
 	case *corev1.Pod:
-		if at, expires := Expires(obj); !ended(obj) && !(expires && now.After(at)) {
+		if at, expires := Expires(obj); !podrules.HasEnded(obj) && !(expires && now.After(at)) {
 			usePod(u, obj, limited)
 		}
 	case *corev1.Service:

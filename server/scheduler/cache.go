@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 type podKey = types.NamespacedName
@@ -201,7 +201,7 @@ func (cache *clusterCache) setPod(v fsm.View, k fsm.Key) event {
 	if o, ok := v.Get(k); ok {
 		pod = o.Value.(*corev1.Pod)
 	}
-	if pod == nil || pod.Spec.NodeName == "" || podutil.Ended(pod) || cache.nodes[pod.Spec.NodeName] == nil {
+	if pod == nil || pod.Spec.NodeName == "" || podrules.HasEnded(pod) || cache.nodes[pod.Spec.NodeName] == nil {
 		if p == nil {
 			return 0
 		}

@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/pdb"
 )
@@ -164,7 +164,7 @@ func (r *round) enqueue(k fsm.Key) {
 		pod := o.Value.(*corev1.Pod)
 		_, ours := r.state.profiles[pod.Spec.SchedulerName]
 		switch {
-		case !ours || pod.Spec.NodeName != "" || pod.DeletionTimestamp != nil || podutil.Ended(pod):
+		case !ours || pod.Spec.NodeName != "" || pod.DeletionTimestamp != nil || podrules.HasEnded(pod):
 		case len(pod.Spec.SchedulingGates) > 0:
 			r.reportGated(pod)
 		default:

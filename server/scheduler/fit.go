@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
@@ -88,7 +89,7 @@ func collides(taken map[hostPort]int, p hostPort) bool {
 
 func hostPorts(pod *corev1.Pod) []hostPort {
 	var ports []hostPort
-	collect := func(c *corev1.Container) {
+	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
 		for _, p := range c.Ports {
 			if p.HostPort != 0 {
 				protocol := p.Protocol
@@ -98,14 +99,6 @@ func hostPorts(pod *corev1.Pod) []hostPort {
 				ports = append(ports, hostPort{p.HostIP, protocol, p.HostPort})
 			}
 		}
-	}
-	for i := range pod.Spec.InitContainers {
-		if c := &pod.Spec.InitContainers[i]; c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways {
-			collect(c)
-		}
-	}
-	for i := range pod.Spec.Containers {
-		collect(&pod.Spec.Containers[i])
 	}
 	return ports
 }

@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 )
 
@@ -92,7 +92,7 @@ func unusable(v fsm.View, pod *corev1.Pod, c *corev1.PersistentVolumeClaim, name
 func usedByAnother(v fsm.View, pod *corev1.Pod, claim string) bool {
 	for o := range v.List("pods", pod.Namespace) {
 		other, ok := o.Value.(*corev1.Pod)
-		if !ok || other.UID == pod.UID || other.Spec.NodeName == "" || podutil.Ended(other) {
+		if !ok || other.UID == pod.UID || other.Spec.NodeName == "" || podrules.HasEnded(other) {
 			continue
 		}
 		if slices.ContainsFunc(other.Spec.Volumes, func(volume corev1.Volume) bool {

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Explanation says what the scheduler makes of a pod, node by node.
@@ -46,7 +46,7 @@ func Explain(v fsm.View, pod *corev1.Pod) Explanation {
 	e := Explanation{Namespace: pod.Namespace, Name: pod.Name}
 	known := slices.ContainsFunc(Profiles(), func(p Profile) bool { return p.Name == pod.Spec.SchedulerName })
 	switch {
-	case podutil.Ended(pod):
+	case podrules.HasEnded(pod):
 		e.Status = "It has ended: " + string(pod.Status.Phase) + "."
 	case pod.Spec.NodeName != "":
 		e.Status = "It is on node " + pod.Spec.NodeName + "."

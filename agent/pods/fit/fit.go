@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/holt-project/holt/agent/pods/status"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
@@ -124,20 +124,12 @@ func (a hostPort) conflicts(b hostPort) bool {
 // hostPorts lists the host ports of containers and sidecars. The scheduler does not count other init containers either.
 func hostPorts(pod *corev1.Pod) []hostPort {
 	var out []hostPort
-	collect := func(c *corev1.Container) {
+	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
 		for _, p := range c.Ports {
 			if p.HostPort > 0 {
 				out = append(out, hostPort{cmp.Or(p.HostIP, anyAddress), cmp.Or(p.Protocol, corev1.ProtocolTCP), p.HostPort})
 			}
 		}
-	}
-	for i := range pod.Spec.InitContainers {
-		if c := &pod.Spec.InitContainers[i]; status.Sidecar(c) {
-			collect(c)
-		}
-	}
-	for i := range pod.Spec.Containers {
-		collect(&pod.Spec.Containers[i])
 	}
 	return out
 }

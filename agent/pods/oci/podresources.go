@@ -4,6 +4,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // shimMemory is what a pod's memory limit grows by, in bytes. It is for the pause, and for the memory that a shim of an
@@ -98,7 +100,7 @@ func total(pod *corev1.Pod, of func(*corev1.Container) resource.Quantity) resour
 		c := &pod.Spec.InitContainers[i]
 		now := sidecars.DeepCopy()
 		now.Add(of(c))
-		if sidecar(c) {
+		if podrules.IsSidecar(c) {
 			sidecars = now
 		}
 		if now.Cmp(most) > 0 {
@@ -113,10 +115,6 @@ func total(pod *corev1.Pod, of func(*corev1.Container) resource.Quantity) resour
 		return most
 	}
 	return sum
-}
-
-func sidecar(c *corev1.Container) bool {
-	return c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
 }
 
 // QOS is the pod's class: what the API says, or what follows from its resources.

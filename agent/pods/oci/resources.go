@@ -7,6 +7,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 const (
@@ -118,7 +120,7 @@ func oomScore(pod *corev1.Pod, c *corev1.Container, capacity corev1.ResourceList
 		return int(min(max(1000-1000*asked/total, 3), 999))
 	}
 	own := score(c)
-	if slices.ContainsFunc(pod.Spec.InitContainers, func(o corev1.Container) bool { return o.Name == c.Name && sidecar(&o) }) {
+	if slices.ContainsFunc(pod.Spec.InitContainers, func(o corev1.Container) bool { return o.Name == c.Name && podrules.IsSidecar(&o) }) {
 		for i := range pod.Spec.Containers { // a sidecar does not die before what it serves
 			own = min(own, score(&pod.Spec.Containers[i]))
 		}

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Facts are what a worker knows about its pod.
@@ -122,15 +124,10 @@ func (c *Container) Serves(spec *corev1.Container) bool {
 // Succeeded tells whether the current attempt has ended with exit code 0.
 func (c *Container) Succeeded() bool { return c != nil && c.Ended != nil && c.Ended.ExitCode == 0 }
 
-// Sidecar tells whether an init container is one that stays (KEP-753).
-func Sidecar(c *corev1.Container) bool {
-	return c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
-}
-
 // InitDone tells whether what comes after an init container may start.
 func (f *Facts) InitDone(c *corev1.Container) bool {
 	fact := f.Containers[c.Name]
-	if Sidecar(c) {
+	if podrules.IsSidecar(c) {
 		return fact.Up(c) || fact != nil && fact.Begun
 	}
 	return fact.Succeeded()

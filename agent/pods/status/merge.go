@@ -5,6 +5,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Merge lays the node's view over the status that the API has. Conditions of other writers stay; a condition whose
@@ -12,7 +14,7 @@ import (
 // stays, with its reason.
 func Merge(have, want corev1.PodStatus, now time.Time) corev1.PodStatus {
 	out := *have.DeepCopy()
-	if have.Phase != corev1.PodSucceeded && have.Phase != corev1.PodFailed {
+	if !podrules.IsTerminal(have.Phase) {
 		out.Phase, out.Reason, out.Message = want.Phase, want.Reason, want.Message
 	}
 	out.ObservedGeneration = want.ObservedGeneration

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Restarts tells whether a container whose current attempt has ended is to run again. The first rule that fits the
@@ -19,7 +21,7 @@ func Restarts(pod *corev1.Pod, c *corev1.Container, init bool, f *Container) boo
 		}
 		policy = corev1.RestartPolicy(*c.RestartPolicy)
 	}
-	if init && !Sidecar(c) && policy == corev1.RestartPolicyAlways {
+	if init && !podrules.IsSidecar(c) && policy == corev1.RestartPolicyAlways {
 		policy = corev1.RestartPolicyOnFailure
 	}
 	switch policy {

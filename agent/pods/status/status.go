@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // IDPrefix begins a container's ID in the API; the pod's UID and the ID in its shim follow, joined by a dot.
@@ -102,7 +104,7 @@ func container(pod *corev1.Pod, c *corev1.Container, f *Facts, init bool) corev1
 	case fact.Running():
 		out.State.Running = &corev1.ContainerStateRunning{StartedAt: Time(fact.Started)}
 		*out.Started = fact.Up(c)
-		out.Ready = fact.Serves(c) && (!init || Sidecar(c))
+		out.Ready = fact.Serves(c) && (!init || podrules.IsSidecar(c))
 	case fact.Waiting != nil && !f.Final:
 		out.State.Waiting = fact.Waiting.DeepCopy()
 		if fact.Ended != nil {
@@ -212,7 +214,7 @@ func unready(pod *corev1.Pod, status *corev1.PodStatus) (reason, message string)
 	}
 	var waiting []corev1.ContainerStatus
 	for i := range status.InitContainerStatuses {
-		if Sidecar(&pod.Spec.InitContainers[i]) {
+		if podrules.IsSidecar(&pod.Spec.InitContainers[i]) {
 			waiting = append(waiting, status.InitContainerStatuses[i])
 		}
 	}

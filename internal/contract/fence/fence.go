@@ -5,6 +5,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Annotation of a Node says that its agent keeps to this package. Other kinds of nodes, such as virtual ones, may run on
@@ -36,14 +38,10 @@ func Exclusive(pod *corev1.Pod) bool {
 	return false
 }
 
-// Lost reports whether the cluster has given up the node: nobody knows how it is.
+// Lost reports whether the cluster has given up the node: its Ready condition is Unknown.
 func Lost(node *corev1.Node) bool {
-	for i := range node.Status.Conditions {
-		if c := &node.Status.Conditions[i]; c.Type == corev1.NodeReady {
-			return c.Status == corev1.ConditionUnknown
-		}
-	}
-	return false
+	c := podrules.NodeReadyCondition(node)
+	return c != nil && c.Status == corev1.ConditionUnknown
 }
 
 // Term is how long the pod's containers may run after the agent began to ask whether they may: as long as the pod

@@ -9,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 const (
@@ -117,7 +119,5 @@ func SourceRanges(svc *corev1.Service) []string {
 // Usable reports whether the node may receive the traffic of load balancers.
 func Usable(node *corev1.Node) bool {
 	_, excluded := node.Labels[corev1.LabelNodeExcludeBalancers]
-	return !excluded && node.DeletionTimestamp == nil && slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
-		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
-	})
+	return !excluded && node.DeletionTimestamp == nil && podrules.NodeReady(node)
 }

@@ -10,6 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Resource serves the peers as JSON. Discovery does not list it.
@@ -35,15 +37,10 @@ type Port struct {
 func Of(pod *corev1.Pod) *Peer {
 	p := &Peer{ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID,
 		ResourceVersion: pod.ResourceVersion, CreationTimestamp: pod.CreationTimestamp, Labels: pod.Labels}}
-	for i := range pod.Spec.Containers {
-		p.addPorts(&pod.Spec.Containers[i])
+	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
+		p.addPorts(c)
 	}
-	for i := range pod.Spec.InitContainers {
-		if c := &pod.Spec.InitContainers[i]; c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways {
-			p.addPorts(c)
-		}
-	}
-	if pod.Spec.HostNetwork || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
+	if pod.Spec.HostNetwork || podrules.HasEnded(pod) {
 		return p
 	}
 	for _, ip := range append([]corev1.PodIP{{IP: pod.Status.PodIP}}, pod.Status.PodIPs...) {

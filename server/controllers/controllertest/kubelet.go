@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -38,7 +39,7 @@ func (k *Kubelet) Work() {
 // Turn does one pod's next step: it is placed, it becomes ready (or not), it goes.
 func (k *Kubelet) Turn(pod *corev1.Pod) {
 	k.c.t.Helper()
-	ended := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+	ended := podrules.HasEnded(pod)
 	switch {
 	case pod.DeletionTimestamp != nil && pod.Spec.NodeName != "":
 		k.stop(pod, ended)

@@ -11,9 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/history"
-	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
 const (
@@ -137,7 +137,7 @@ func (s *set) survey() {
 		byName[node.Name].wanted, byName[node.Name].tolerated = s.fits(node)
 	}
 	for _, pod := range s.all {
-		if podutil.Ended(pod) && pod.DeletionTimestamp != nil {
+		if podrules.HasEnded(pod) && pod.DeletionTimestamp != nil {
 			continue // who holds it will let it go
 		}
 		name := target(pod)

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
@@ -40,7 +41,7 @@ func (s *set) manage(at *place) {
 // replaceEnded takes away what has ended; the next plan finds the node empty.
 func (s *set) replaceEnded(at *place) {
 	for _, pod := range at.pods {
-		if pod.DeletionTimestamp != nil || !podutil.Ended(pod) {
+		if pod.DeletionTimestamp != nil || !podrules.HasEnded(pod) {
 			continue
 		}
 		if pod.Status.Phase == corev1.PodSucceeded {

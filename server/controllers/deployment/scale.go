@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // maxSurge and maxUnavailable are in pods. Both zero would never move: Kubernetes then takes one unavailable.
@@ -159,7 +159,7 @@ func (r *observed) oldIsGone() bool {
 			return false
 		}
 		for _, pod := range r.pods(rs) {
-			if !podutil.Ended(pod) {
+			if !podrules.HasEnded(pod) {
 				return false
 			}
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
@@ -60,7 +61,7 @@ func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 	byKey := map[string]*group{}
 	for o := range v.List("pods", s.Namespace) {
 		pod := o.Value.(*corev1.Pod)
-		if !selects(s, pod.Labels) || podutil.Ended(pod) {
+		if !selects(s, pod.Labels) || podrules.HasEnded(pod) {
 			continue
 		}
 		ip := podIP(pod, family)
@@ -151,10 +152,7 @@ func target(p corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
 		}
 		return p.TargetPort.IntVal, true
 	}
-	sidecars := slices.DeleteFunc(slices.Clone(pod.Spec.InitContainers), func(c corev1.Container) bool {
-		return c.RestartPolicy == nil || *c.RestartPolicy != corev1.ContainerRestartPolicyAlways
-	})
-	for _, c := range slices.Concat(pod.Spec.Containers, sidecars) {
+	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
 		for _, cp := range c.Ports {
 			if cp.Name == p.TargetPort.StrVal && cp.Protocol == p.Protocol {
 				return cp.ContainerPort, true

@@ -8,8 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 )
 
@@ -46,7 +46,7 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 		return p
 	}
 	pod, ok := o.Value.(*corev1.Pod)
-	if !ok || pod.DeletionTimestamp != nil || podutil.Ended(pod) {
+	if !ok || pod.DeletionTimestamp != nil || podrules.HasEnded(pod) {
 		return p
 	}
 	for i := range pod.Spec.Volumes {

@@ -9,8 +9,8 @@ import (
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
-	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
@@ -231,7 +231,7 @@ func requestsOf(pods []*corev1.Pod, name corev1.ResourceName, container string) 
 			continue
 		}
 		total, found := int64(0), false
-		for _, c := range running(pod) {
+		for c := range podrules.ContainersAndSidecars(&pod.Spec) {
 			if container != "" && container != c.Name {
 				continue
 			}
@@ -247,15 +247,4 @@ func requestsOf(pods []*corev1.Pod, name corev1.ResourceName, container string) 
 		requests[pod.Name] = total
 	}
 	return requests, nil
-}
-
-// running are the containers of a pod that run as long as it does.
-func running(pod *corev1.Pod) []corev1.Container {
-	all := pod.Spec.Containers[:len(pod.Spec.Containers):len(pod.Spec.Containers)]
-	for _, c := range pod.Spec.InitContainers {
-		if ptr.Deref(c.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways {
-			all = append(all, c)
-		}
-	}
-	return all
 }

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
@@ -97,7 +98,7 @@ func containersEnded(pod *corev1.Pod) time.Time {
 	sidecars := map[string]bool{}
 	for i := range pod.Spec.InitContainers {
 		c := &pod.Spec.InitContainers[i]
-		sidecars[c.Name] = ptr.Deref(c.RestartPolicy, "") == corev1.ContainerRestartPolicyAlways
+		sidecars[c.Name] = podrules.IsSidecar(c)
 	}
 	var last time.Time
 	statuses := pod.Status.ContainerStatuses

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/jobutil"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
@@ -46,7 +47,7 @@ func observe(v fsm.View, j *batchv1.Job, all []*corev1.Pod, now time.Time) *obse
 		switch {
 		case podutil.Active(pod):
 			o.live = append(o.live, pod)
-		case !podutil.Ended(pod):
+		case !podrules.HasEnded(pod):
 			o.exit = append(o.exit, pod)
 		}
 	}

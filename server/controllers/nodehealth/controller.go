@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -110,7 +111,7 @@ func (h planner) graceEnds(v fsm.View, node *corev1.Node, lostAt, reported time.
 // ready all along. The condition's own time only identifies the report, because the agent's clock may be wrong.
 func (h planner) readySince(node *corev1.Node, now time.Time) time.Time {
 	var r report
-	if c := readyCondition(node); c != nil && c.Status == corev1.ConditionTrue {
+	if c := podrules.NodeReadyCondition(node); c != nil && c.Status == corev1.ConditionTrue {
 		r.stamped = c.LastTransitionTime.Time
 		if last, known := h.reports[node.Name]; last.stamped.Equal(r.stamped) {
 			r.seen = last.seen
@@ -176,19 +177,10 @@ func setUnknown(node *corev1.Node, at metav1.Time) {
 		Type: corev1.NodeReady, Status: corev1.ConditionUnknown, Reason: "NodeStatusUnknown",
 		Message: "The node's agent does not answer.", LastTransitionTime: at, LastHeartbeatTime: at,
 	}
-	if c := readyCondition(node); c != nil {
+	if c := podrules.NodeReadyCondition(node); c != nil {
 		unknown.LastHeartbeatTime = c.LastHeartbeatTime
 		*c = unknown
 		return
 	}
 	node.Status.Conditions = append(node.Status.Conditions, unknown)
-}
-
-func readyCondition(node *corev1.Node) *corev1.NodeCondition {
-	for i := range node.Status.Conditions {
-		if node.Status.Conditions[i].Type == corev1.NodeReady {
-			return &node.Status.Conditions[i]
-		}
-	}
-	return nil
 }

@@ -7,13 +7,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 )
 
 // keepTaints gives the node the taints that its conditions stand for, as Kubernetes' node controller does.
 func keepTaints(p *controllers.Plan, node *corev1.Node, now time.Time) {
 	status := corev1.ConditionFalse // a node that has not reported is not ready
-	if c := readyCondition(node); c != nil {
+	if c := podrules.NodeReadyCondition(node); c != nil {
 		status = c.Status
 	}
 	var taints []corev1.Taint
@@ -86,7 +87,7 @@ func wanted(node *corev1.Node, ready corev1.ConditionStatus) map[corev1.Taint]bo
 		case corev1.TaintNodeUnreachable:
 			want[t] = ready == corev1.ConditionUnknown
 		case corev1.TaintNodeNotReady:
-			own := readyCondition(node)
+			own := podrules.NodeReadyCondition(node)
 			leaves := own != nil && own.Message == shuttingDown && t.Effect == corev1.TaintEffectNoExecute
 			want[t] = ready == corev1.ConditionFalse && !leaves
 		case corev1.TaintNodeUnschedulable:

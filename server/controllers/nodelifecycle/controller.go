@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/failover"
@@ -105,7 +106,7 @@ func markNotReady(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
 // evict deletes the pod once it no longer tolerates its node, and asks to be called again then. The node's health evicts
 // no pod before patience.
 func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, patience, now time.Time) {
-	if pod.DeletionTimestamp != nil || podutil.Ended(pod) {
+	if pod.DeletionTimestamp != nil || podrules.HasEnded(pod) {
 		return
 	}
 	deadline, evicted := l.toleratedUntil(v, pod, node, patience, now)
@@ -170,7 +171,8 @@ func quick(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
 func (l *lifecycle) toleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, patience, now time.Time) (deadline time.Time, evicted bool) {
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
-		outdated := failover.HealthTaint(taint.Key) && ready(node) || taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node)
+		outdated := failover.HealthTaint(taint.Key) && podrules.NodeReady(node) ||
+			taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node)
 		if taint.Effect != corev1.TaintEffectNoExecute || outdated { // package nodehealth is about to remove an outdated taint
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 const (
@@ -41,7 +42,7 @@ func (o *outages) observe(v fsm.View, now time.Time) {
 		return
 	}
 	o.observed = v.Revision()
-	if !anyNode(v, ready) {
+	if !anyNode(v, podrules.NodeReady) {
 		o.judging = time.Time{}
 	} else if o.judging.IsZero() {
 		o.judging = now
@@ -76,15 +77,6 @@ func anyNode(v fsm.View, is func(*corev1.Node) bool) bool {
 	for o := range v.List("nodes", "") {
 		if is(o.Value.(*corev1.Node)) {
 			return true
-		}
-	}
-	return false
-}
-
-func ready(n *corev1.Node) bool {
-	for _, c := range n.Status.Conditions {
-		if c.Type == corev1.NodeReady {
-			return c.Status == corev1.ConditionTrue
 		}
 	}
 	return false

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/kinds"
@@ -83,8 +84,8 @@ func collect(v fsm.View, p *controllers.Plan, pod *corev1.Pod, gone goneNodes, n
 		}
 	}
 	switch {
-	case forced(pod) && podutil.Ended(pod):
-	case orphaned && !podutil.Ended(pod):
+	case forced(pod) && podrules.HasEnded(pod):
+	case orphaned && !podrules.HasEnded(pod):
 		fail(p, pod, &corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue,
 			Reason: "DeletionByPodGC", Message: "PodGC: node no longer exists", ObservedGeneration: pod.Generation,
 			LastTransitionTime: metav1.NewTime(now.Truncate(time.Second))})
@@ -93,7 +94,7 @@ func collect(v fsm.View, p *controllers.Plan, pod *corev1.Pod, gone goneNodes, n
 		p.Report(pods, pod, corev1.EventTypeNormal, "DeletingOrphanedPod",
 			"The node "+pod.Spec.NodeName+" no longer exists")
 	case pod.DeletionTimestamp == nil || placed && !outOfService(node.Value.(*corev1.Node)):
-	case !podutil.Ended(pod):
+	case !podrules.HasEnded(pod):
 		fail(p, pod, nil)
 	default:
 		p.ForceDelete(pods, pod)
@@ -119,12 +120,9 @@ func fail(p *controllers.Plan, pod *corev1.Pod, why *corev1.PodCondition) {
 	p.UpdateStatus(pods, pod)
 }
 
-// outOfService reports whether somebody vouches that nothing runs on the node any more, and it does not say otherwise.
+// outOfService reports whether the node is not ready and has the taint by which an operator vouches that it runs nothing.
 func outOfService(n *corev1.Node) bool {
-	ready := slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
-		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
-	})
-	return !ready && slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool {
+	return !podrules.NodeReady(n) && slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool {
 		return t.Key == corev1.TaintNodeOutOfService
 	})
 }
@@ -136,7 +134,7 @@ func trim(v fsm.View, p *controllers.Plan, threshold int) {
 	}
 	var ended []*corev1.Pod
 	for o := range v.List(pods, "") {
-		if pod := o.Value.(*corev1.Pod); podutil.Ended(pod) && !forced(pod) {
+		if pod := o.Value.(*corev1.Pod); podrules.HasEnded(pod) && !forced(pod) {
 			ended = append(ended, pod)
 		}
 	}

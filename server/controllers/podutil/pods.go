@@ -8,17 +8,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// Active pods count towards a controller's replicas: they have neither ended nor are they about to.
+// Active reports whether the pod counts towards its controller's replicas: it has not ended and is not being deleted.
 func Active(p *corev1.Pod) bool {
-	return p.DeletionTimestamp == nil && !Ended(p)
-}
-
-// Ended pods have no running container and never will have.
-func Ended(p *corev1.Pod) bool {
-	return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
+	return p.DeletionTimestamp == nil && !podrules.HasEnded(p)
 }
 
 // Condition returns the pod's condition of the type, or nil.

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
@@ -70,7 +71,7 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		switch pod := o.Value.(*corev1.Pod); {
 		case podutil.Active(pod):
 			r.active = append(r.active, pod)
-		case !podutil.Ended(pod):
+		case !podrules.HasEnded(pod):
 			r.terminating = append(r.terminating, pod)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
@@ -42,7 +43,7 @@ func (s *set) keep(pod *corev1.Pod) bool {
 			s.create(pod)
 		}
 		return true
-	case podutil.Ended(pod):
+	case podrules.HasEnded(pod):
 		if !terminating(pod) {
 			s.delete(pod)
 		}

@@ -7,6 +7,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // containerScope is what the containers of one pod are checked against.
@@ -56,7 +58,7 @@ func (s *containerScope) initContainer(c *corev1.Container, path *field.Path) fi
 	alone.hostPorts, alone.hostNetwork = sets.New[string](), false
 	errs := alone.container(c, path)
 	errs = append(errs, validateRestart(c, path)...)
-	if c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways {
+	if podrules.IsSidecar(c) {
 		return append(errs, s.probes(c, path)...)
 	}
 	return append(errs, forbid(path, "may not be set for init containers without restartPolicy=Always",

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Demand is what the containers of a pod need together, if each needs what of says: the sum over containers and sidecars,
@@ -19,7 +21,7 @@ func Demand(spec *corev1.PodSpec, of func(*corev1.Container) corev1.ResourceList
 	sidecars, peak := corev1.ResourceList{}, corev1.ResourceList{}
 	for i := range spec.InitContainers {
 		c := &spec.InitContainers[i]
-		if c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways {
+		if podrules.IsSidecar(c) {
 			Add(sidecars, of(c))
 			Raise(peak, sidecars)
 			continue

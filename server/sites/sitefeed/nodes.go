@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
@@ -38,9 +39,7 @@ func Selected(v fsm.View) []*corev1.Node {
 	var nodes []*corev1.Node
 	for o := range v.List("nodes", "") {
 		n := o.Value.(*corev1.Node)
-		if selector.Matches(labels.Set(n.Labels)) && slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
-			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
-		}) {
+		if selector.Matches(labels.Set(n.Labels)) && podrules.NodeReady(n) {
 			nodes = append(nodes, n)
 		}
 	}
