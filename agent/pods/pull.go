@@ -1,6 +1,7 @@
 package pods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // showPullError is how long the first failed pull shows as ErrImagePull. Clients wait for either reason.
@@ -177,15 +179,9 @@ func (p *puller) begin(ctx context.Context, c *corev1.Container, auth credential
 	})
 }
 
-// pullPolicy is the container's, or what its tag implies.
+// pullPolicy returns the container's pull policy, or else the default for its image.
 func pullPolicy(c *corev1.Container) corev1.PullPolicy {
-	if c.ImagePullPolicy != "" {
-		return c.ImagePullPolicy
-	}
-	if full, err := image.Normalize(c.Image); err == nil && strings.HasSuffix(full, ":latest") {
-		return corev1.PullAlways
-	}
-	return corev1.PullIfNotPresent
+	return cmp.Or(c.ImagePullPolicy, podrules.PullPolicy(c.Image))
 }
 
 func waitFor(reason, message string) *corev1.ContainerStateWaiting {

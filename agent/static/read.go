@@ -16,6 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/yaml"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // maxFile bounds a manifest, in bytes, as the API bounds a request.
@@ -85,7 +87,8 @@ func readFile(path, node string) (*corev1.Pod, error) {
 	return pod, check(pod)
 }
 
-// complete gives the pod what the API would have given it, and its identity.
+// complete gives the pod its identity and the API's defaults. The UID hashes the file's bytes and not the defaulted spec, so
+// a release with other defaults restarts no static pod.
 func complete(pod *corev1.Pod, data []byte, path, node string) {
 	if pod.UID == "" {
 		sum := sha256.Sum256(fmt.Appendf(data, "\x00host:%s\x00file:%s", node, path))
@@ -104,7 +107,7 @@ func complete(pod *corev1.Pod, data []byte, path, node string) {
 	pod.Spec.Tolerations = append(pod.Spec.Tolerations, corev1.Toleration{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute})
 	pod.OwnerReferences, pod.ResourceVersion, pod.DeletionTimestamp = nil, "", nil
 	pod.Status = corev1.PodStatus{Phase: corev1.PodPending}
-	fill(&pod.Spec)
+	podrules.DefaultPod(&pod.Spec)
 }
 
 // check finds what would not be a pod in the API either, as far as the node depends on it.

@@ -249,3 +249,23 @@ func TestOfTwoPodsWithOneUIDTheSecondIsTold(t *testing.T) {
 		t.Errorf("pods %v, %v", pods, err)
 	}
 }
+
+// Another UID would restart every static pod when its agent is upgraded. The value is that of release v0.2.0.
+func TestUIDDependsOnFileNodeAndPathOnly(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("web.yaml", []byte(web), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	pods, err := static.Read(".", "Node-1")
+	if err != nil || pods[0].UID != "c32203f36a3e79992814d429f12f3b3a" {
+		t.Errorf("%v, %v", pods, err)
+	}
+}
+
+func TestAStaticPodHasTheDefaultsOfTheAPI(t *testing.T) {
+	f := newFolder(t)
+	f.have("web.yaml", strings.Replace(web, "spec: {", "spec: {volumes: [{name: v, image: {reference: data}}], ", 1))
+	if got := f.List()[0].Spec.Volumes[0].Image.PullPolicy; got != corev1.PullAlways {
+		t.Errorf("pull policy %q", got)
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -72,7 +73,7 @@ func defaultDaemonSet(obj fsm.Value) {
 		setPointer(&spec.UpdateStrategy.RollingUpdate.MaxSurge, intstr.FromInt32(0))
 	}
 	setPointer(&spec.RevisionHistoryLimit, 10)
-	podspec.Default(&spec.Template.Spec)
+	podrules.DefaultTemplate(&spec.Template.Spec)
 }
 
 // prepareDaemonSet counts the changes of the template in an annotation too, as Kubernetes does since its first days.

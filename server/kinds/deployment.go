@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -76,7 +77,7 @@ func defaultDeployment(obj fsm.Value) {
 		setPointer(&spec.Strategy.RollingUpdate.MaxUnavailable, intstr.FromString("25%"))
 		setPointer(&spec.Strategy.RollingUpdate.MaxSurge, intstr.FromString("25%"))
 	}
-	podspec.Default(&spec.Template.Spec)
+	podrules.DefaultTemplate(&spec.Template.Spec)
 }
 
 func validateDeployment(obj fsm.Value) field.ErrorList {

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/podspec"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
@@ -92,7 +92,7 @@ func defaultJobPods(spec *batchv1.JobSpec) {
 			}
 		}
 	}
-	podspec.Default(&spec.Template.Spec)
+	podrules.DefaultTemplate(&spec.Template.Spec)
 }
 
 // selectOwnPods makes the job's pods known by its UID. Labels that the user set otherwise stay, and are refused later.

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/podspec"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 func limitRange() *Kind {
@@ -45,7 +45,7 @@ func defaultLimits(item *corev1.LimitRangeItem) {
 		fill(&item.DefaultRequest, item.Min)
 	}
 	for _, list := range []corev1.ResourceList{item.Max, item.Min, item.Default, item.DefaultRequest, item.MaxLimitRequestRatio} {
-		podspec.RoundUp(list)
+		podrules.RoundUp(list)
 	}
 }
 

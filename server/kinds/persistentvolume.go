@@ -13,7 +13,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/server/kinds/podspec"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
@@ -84,7 +84,7 @@ func defaultPersistentVolume(obj fsm.Value) {
 	setDefault(&v.Status.Phase, corev1.VolumePending)
 	setDefault(&v.Spec.PersistentVolumeReclaimPolicy, corev1.PersistentVolumeReclaimRetain)
 	setPointer(&v.Spec.VolumeMode, corev1.PersistentVolumeFilesystem)
-	podspec.RoundUp(v.Spec.Capacity)
+	podrules.RoundUp(v.Spec.Capacity)
 	if v.Spec.HostPath != nil {
 		setPointer(&v.Spec.HostPath.Type, corev1.HostPathUnset)
 	}

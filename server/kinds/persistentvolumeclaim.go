@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -31,7 +32,7 @@ func persistentVolumeClaim() *Kind {
 		Default: func(obj fsm.Value) {
 			c := obj.(*corev1.PersistentVolumeClaim)
 			setDefault(&c.Status.Phase, corev1.ClaimPending)
-			podspec.DefaultClaim(&c.Spec)
+			podrules.DefaultClaim(&c.Spec)
 		},
 		Prepare: prepareClaim,
 		Validate: func(obj fsm.Value) field.ErrorList {

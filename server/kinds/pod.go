@@ -33,7 +33,7 @@ func pod() *Kind {
 		Namespaced: true,
 		New:        newBody,
 		NewList:    func() runtime.Object { return &corev1.PodList{} },
-		Default:    func(obj fsm.Value) { podspec.DefaultPod(&obj.(*corev1.Pod).Spec) },
+		Default:    func(obj fsm.Value) { podrules.DefaultPod(&obj.(*corev1.Pod).Spec) },
 		Prepare: specified[*corev1.Pod]{
 			spec:  func(p *corev1.Pod) any { return &p.Spec },
 			start: startPod,

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
@@ -16,7 +17,7 @@ func takeEphemeral(p, body *corev1.Pod) field.ErrorList {
 	path := field.NewPath("spec", "ephemeralContainers")
 	before := p.DeepCopy()
 	p.Spec.EphemeralContainers = body.Spec.EphemeralContainers
-	podspec.DefaultPod(&p.Spec)
+	podrules.DefaultPod(&p.Spec)
 	var errs field.ErrorList
 	for i := range before.Spec.EphemeralContainers {
 		old := &before.Spec.EphemeralContainers[i]
@@ -53,7 +54,7 @@ func takeResize(p, body *corev1.Pod) field.ErrorList {
 		}
 		errs = append(errs, resized(p.Spec.Resources, want, field.NewPath("spec", "resources"))...)
 	}
-	podspec.DefaultPod(&p.Spec)
+	podrules.DefaultPod(&p.Spec)
 	if now, class := podspec.QOS(&p.Spec), podspec.QOS(&before.Spec); now != class {
 		errs = append(errs, field.Invalid(field.NewPath("spec"), now, "Pod QOS Class may not change as a result of resizing"))
 	}

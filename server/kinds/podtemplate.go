@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -21,7 +22,7 @@ func podTemplate() *Kind {
 		Namespaced: true,
 		New:        func() fsm.Value { return &corev1.PodTemplate{} },
 		NewList:    func() runtime.Object { return &corev1.PodTemplateList{} },
-		Default:    func(obj fsm.Value) { podspec.Default(&obj.(*corev1.PodTemplate).Template.Spec) },
+		Default:    func(obj fsm.Value) { podrules.DefaultTemplate(&obj.(*corev1.PodTemplate).Template.Spec) },
 		Prepare: specified[*corev1.PodTemplate]{
 			spec:  func(t *corev1.PodTemplate) any { return &t.Template },
 			start: func(*corev1.PodTemplate) {},

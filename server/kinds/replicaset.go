@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -28,7 +29,7 @@ func replicaSet() *Kind {
 		Default: func(obj fsm.Value) {
 			rs := obj.(*appsv1.ReplicaSet)
 			setPointer(&rs.Spec.Replicas, 1)
-			podspec.Default(&rs.Spec.Template.Spec)
+			podrules.DefaultTemplate(&rs.Spec.Template.Spec)
 		},
 		Prepare: specified[*appsv1.ReplicaSet]{
 			spec:  func(rs *appsv1.ReplicaSet) any { return &rs.Spec },

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -69,7 +70,7 @@ func defaultReplicationController(obj fsm.Value) {
 	if len(rc.Labels) == 0 {
 		rc.Labels = maps.Clone(rc.Spec.Template.Labels)
 	}
-	podspec.Default(&rc.Spec.Template.Spec)
+	podrules.DefaultTemplate(&rc.Spec.Template.Spec)
 }
 
 func validateReplicationController(obj fsm.Value) field.ErrorList {

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/podspec"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
@@ -26,7 +26,7 @@ func resourceQuota() *Kind {
 		New:        newBody,
 		NewList:    func() runtime.Object { return &corev1.ResourceQuotaList{} },
 		Warnings:   warn(warnings.ResourceQuota),
-		Default:    func(obj fsm.Value) { podspec.RoundUp(obj.(*corev1.ResourceQuota).Spec.Hard) },
+		Default:    func(obj fsm.Value) { podrules.RoundUp(obj.(*corev1.ResourceQuota).Spec.Hard) },
 		Prepare: specified[*corev1.ResourceQuota]{
 			start: func(q *corev1.ResourceQuota) { q.Status = corev1.ResourceQuotaStatus{} },
 			keep:  func(q, old *corev1.ResourceQuota) { q.Status = old.Status },
@@ -42,8 +42,8 @@ func resourceQuota() *Kind {
 		Subresources: map[string]Subresource{
 			"status": statusOf(gvk, newBody, func(q, body *corev1.ResourceQuota) field.ErrorList {
 				q.Status = body.Status
-				podspec.RoundUp(q.Status.Hard)
-				podspec.RoundUp(q.Status.Used)
+				podrules.RoundUp(q.Status.Hard)
+				podrules.RoundUp(q.Status.Used)
 				path := field.NewPath("status")
 				return append(validateQuotaAmounts(q.Status.Hard, path.Child("hard")),
 					validateQuotaAmounts(q.Status.Used, path.Child("used"))...)

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/podspec"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
@@ -73,9 +73,9 @@ func defaultStatefulSet(obj fsm.Value) {
 	setDefault(&spec.PersistentVolumeClaimRetentionPolicy.WhenScaled, appsv1.RetainPersistentVolumeClaimRetentionPolicyType)
 	setPointer(&spec.Replicas, 1)
 	setPointer(&spec.RevisionHistoryLimit, 10)
-	podspec.Default(&spec.Template.Spec)
+	podrules.DefaultTemplate(&spec.Template.Spec)
 	for i := range spec.VolumeClaimTemplates {
-		podspec.DefaultClaim(&spec.VolumeClaimTemplates[i].Spec)
+		podrules.DefaultClaim(&spec.VolumeClaimTemplates[i].Spec)
 		setDefault(&spec.VolumeClaimTemplates[i].Status.Phase, corev1.ClaimPending)
 	}
 	typeClaims(obj)

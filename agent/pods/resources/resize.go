@@ -106,8 +106,9 @@ func NeedsRestart(c *corev1.Container, now *corev1.ResourceRequirements) bool {
 	return false
 }
 
+// differs compares in thousandths, because the record of an older agent may hold a static pod's unrounded amounts.
 func differs(a, b corev1.ResourceList, name corev1.ResourceName) bool {
 	x, inA := a[name]
 	y, inB := b[name]
-	return inA != inB || x.Cmp(y) != 0
+	return inA != inB || x.MilliValue() != y.MilliValue()
 }

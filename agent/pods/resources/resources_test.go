@@ -71,3 +71,15 @@ func TestOnlyMoreThanTheWholeNodeIsInfeasible(t *testing.T) {
 		}
 	}
 }
+
+func TestRoundingARequestNeedsNoRestart(t *testing.T) {
+	c := &corev1.Container{
+		Resources:    corev1.ResourceRequirements{Requests: cpu("2m")},
+		ResizePolicy: []corev1.ContainerResizePolicy{{ResourceName: corev1.ResourceCPU, RestartPolicy: corev1.RestartContainer}},
+	}
+	for allocated, want := range map[string]bool{"1500u": false, "2m": false, "1m": true} {
+		if got := resources.NeedsRestart(c, &corev1.ResourceRequirements{Requests: cpu(allocated)}); got != want {
+			t.Errorf("from %s to 2m: restart is %t", allocated, got)
+		}
+	}
+}

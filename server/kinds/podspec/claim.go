@@ -9,13 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// DefaultClaim fills in what a claim, or the template of one, left out.
-func DefaultClaim(spec *corev1.PersistentVolumeClaimSpec) {
-	setPointer(&spec.VolumeMode, corev1.PersistentVolumeFilesystem)
-	RoundUp(spec.Resources.Limits)
-	RoundUp(spec.Resources.Requests)
-}
-
 // ValidateClaim returns all that is wrong with a claim, or the template of one.
 func ValidateClaim(spec *corev1.PersistentVolumeClaimSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList

@@ -1,8 +1,5 @@
-// Package podspec holds the rules of a PodSpec, for pods and for all pod templates: defaults, validation, allowed
-// updates, warnings and the QoS class.
+// Package podspec validates a PodSpec and its updates, for pods and for all pod templates.
 //
-// Rules and messages follow Kubernetes, because clients show the messages and tests compare them. Defaulting is
-// idempotent, and keeps a valid specification valid.
-//
-// All functions are pure. Only the Default functions change their argument.
+// Rules and messages follow Kubernetes, because clients show the messages and tests compare them. A spec must have its
+// defaults, which internal/podrules sets. All functions are pure.
 package podspec

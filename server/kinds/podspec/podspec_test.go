@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
@@ -18,7 +19,7 @@ func parse(t *testing.T, text string) *corev1.PodSpec {
 	if err := yaml.UnmarshalStrict([]byte(text), spec); err != nil {
 		t.Fatal(err)
 	}
-	podspec.DefaultPod(spec)
+	podrules.DefaultPod(spec)
 	return spec
 }
 
@@ -239,20 +240,6 @@ func TestValidateUpdate(t *testing.T) {
 				t.Errorf("%v, want %q", errs, test.want)
 			}
 		})
-	}
-}
-
-func TestPullPolicy(t *testing.T) {
-	for image, want := range map[string]corev1.PullPolicy{
-		"a": corev1.PullAlways, "a:latest": corev1.PullAlways, "host:5000/a": corev1.PullAlways,
-		"a:1": corev1.PullIfNotPresent, "host:5000/a:1": corev1.PullIfNotPresent, "a@sha256:0": corev1.PullIfNotPresent,
-		"a:latest@sha256:0": corev1.PullIfNotPresent,
-	} {
-		spec := &corev1.PodSpec{Containers: []corev1.Container{{Image: image}}}
-		podspec.Default(spec)
-		if got := spec.Containers[0].ImagePullPolicy; got != want {
-			t.Errorf("%s: %s, want %s", image, got, want)
-		}
 	}
 }
 

@@ -1,4 +1,4 @@
-package podspec
+package podrules
 
 import (
 	"strings"
@@ -7,8 +7,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// Default fills in what a pod or a pod template left out.
-func Default(spec *corev1.PodSpec) {
+// DefaultTemplate sets the defaults that pods and pod templates share. It is idempotent, and keeps a valid spec valid.
+func DefaultTemplate(spec *corev1.PodSpec) {
 	setDefault(&spec.RestartPolicy, corev1.RestartPolicyAlways)
 	setDefault(&spec.DNSPolicy, corev1.DNSClusterFirst)
 	setDefault(&spec.SchedulerName, corev1.DefaultSchedulerName)
@@ -31,10 +31,10 @@ func Default(spec *corev1.PodSpec) {
 	RoundUp(spec.Overhead)
 }
 
-// DefaultPod fills in what only a pod itself gets, not a template: it depends on values that a template's pods may
-// still change.
+// DefaultPod sets all defaults of a pod. Templates do not get the additional ones, because these depend on fields that may
+// still change before the pod is created.
 func DefaultPod(spec *corev1.PodSpec) {
-	Default(spec)
+	DefaultTemplate(spec)
 	setPointer(&spec.EnableServiceLinks, corev1.DefaultEnableServiceLinks)
 	for _, containers := range [][]corev1.Container{spec.InitContainers, spec.Containers} {
 		for i := range containers {
@@ -58,7 +58,7 @@ func defaultServiceAccount(spec *corev1.PodSpec) {
 func defaultContainer(c *corev1.Container) {
 	setDefault(&c.TerminationMessagePath, corev1.TerminationMessagePathDefault)
 	setDefault(&c.TerminationMessagePolicy, corev1.TerminationMessageReadFile)
-	setDefault(&c.ImagePullPolicy, pullPolicy(c.Image))
+	setDefault(&c.ImagePullPolicy, PullPolicy(c.Image))
 	for i := range c.Ports {
 		setDefault(&c.Ports[i].Protocol, corev1.ProtocolTCP)
 	}
@@ -81,8 +81,8 @@ func defaultContainer(c *corev1.Container) {
 	}
 }
 
-// pullPolicy is Always for an image whose content may change under its name: tagged latest, or not at all.
-func pullPolicy(image string) corev1.PullPolicy {
+// PullPolicy returns the default policy for an image: Always if it has no digest and its tag is latest or missing.
+func PullPolicy(image string) corev1.PullPolicy {
 	if strings.Contains(image, "@") {
 		return corev1.PullIfNotPresent
 	}
@@ -120,7 +120,7 @@ func defaultHTTPGet(get *corev1.HTTPGetAction) {
 	}
 }
 
-// defaultRequests makes every limit without a request a request too.
+// defaultRequests sets each missing request to its limit.
 func defaultRequests(r *corev1.ResourceRequirements) {
 	for name, limit := range r.Limits {
 		if _, requested := r.Requests[name]; requested {
@@ -139,7 +139,7 @@ func defaultHostPorts(ports []corev1.ContainerPort) {
 	}
 }
 
-// RoundUp drops what is finer than a thousandth, the finest that a resource is counted in.
+// RoundUp rounds each quantity up to a thousandth, the finest unit in which resources are counted.
 func RoundUp(list corev1.ResourceList) {
 	for name, quantity := range list {
 		quantity.RoundUp(resource.Milli)

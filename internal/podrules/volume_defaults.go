@@ -1,4 +1,4 @@
-package podspec
+package podrules
 
 import corev1 "k8s.io/api/core/v1"
 
@@ -20,12 +20,19 @@ func defaultVolume(v *corev1.Volume) {
 		defaultDownward(v.DownwardAPI.Items)
 	}
 	if v.Image != nil {
-		setDefault(&v.Image.PullPolicy, pullPolicy(v.Image.Reference))
+		setDefault(&v.Image.PullPolicy, PullPolicy(v.Image.Reference))
 	}
 	if v.Ephemeral != nil && v.Ephemeral.VolumeClaimTemplate != nil {
 		DefaultClaim(&v.Ephemeral.VolumeClaimTemplate.Spec)
 	}
 	defaultProjected(v.Projected)
+}
+
+// DefaultClaim sets the defaults of a PersistentVolumeClaim or of a claim template.
+func DefaultClaim(spec *corev1.PersistentVolumeClaimSpec) {
+	setPointer(&spec.VolumeMode, corev1.PersistentVolumeFilesystem)
+	RoundUp(spec.Resources.Limits)
+	RoundUp(spec.Resources.Requests)
 }
 
 func defaultProjected(p *corev1.ProjectedVolumeSource) {
