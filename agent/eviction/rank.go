@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Rank orders pods for eviction as Kubernetes documents it. Pods above their request come first, then lower priorities,
@@ -21,7 +22,7 @@ func Rank(short corev1.ResourceName, pods []*corev1.Pod, usage map[types.UID]nod
 	var all []candidate
 	for _, pod := range pods {
 		if !oci.Critical(pod) {
-			request := oci.PodRequest(pod, short)
+			request := podrules.Requests(pod)[short]
 			all = append(all, candidate{pod, takes(short, usage[pod.UID]) - request.Value()})
 		}
 	}

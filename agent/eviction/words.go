@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // told is a number of bytes, or of other things, as the API's users read it.
@@ -73,9 +73,19 @@ func find(pod *corev1.Pod, name string) *corev1.Container {
 	return nil
 }
 
+// diskLimit returns the pod's own limit of ephemeral storage, or else the sum of its containers' limits.
+func diskLimit(pod *corev1.Pod) resource.Quantity {
+	if own := pod.Spec.Resources; own != nil {
+		if limit, ok := own.Limits[corev1.ResourceEphemeralStorage]; ok {
+			return limit
+		}
+	}
+	return podrules.ContainerLimits(&pod.Spec)[corev1.ResourceEphemeralStorage]
+}
+
 // bounded reports whether a pod has limits of the disk that Overuse knows.
 func bounded(pod *corev1.Pod) bool {
-	limit := oci.SumOfLimits(pod, corev1.ResourceEphemeralStorage)
+	limit := diskLimit(pod)
 	return !limit.IsZero() || slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool {
 		return v.EmptyDir != nil && v.EmptyDir.SizeLimit != nil
 	})
@@ -95,7 +105,7 @@ func Overuse(pod *corev1.Pod, usage nodestats.Pod) string {
 			}
 		}
 	}
-	limit := oci.SumOfLimits(pod, corev1.ResourceEphemeralStorage)
+	limit := diskLimit(pod)
 	if !limit.IsZero() && takes(corev1.ResourceEphemeralStorage, usage) > limit.Value() {
 		return fmt.Sprintf("Pod ephemeral local storage usage exceeds the total limit of containers %s. ", limit.String())
 	}

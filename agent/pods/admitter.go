@@ -92,7 +92,7 @@ func (a *admitter) others(pod *corev1.Pod) (staying, withQueue podSet, leaving [
 			staying.add(other, requests)
 			withQueue.add(other, requests)
 		case admissionOrder(other, pod) < 0:
-			withQueue.add(other, resources.Requests(other))
+			withQueue.add(other, podrules.Requests(other))
 		}
 	}
 	for uid, d := range a.decided {
@@ -123,7 +123,7 @@ func admissionOrder(a, b *corev1.Pod) int {
 func (a *admitter) check(pod *corev1.Pod, node *corev1.Node, others podSet) *fit.Rejection {
 	var room, affinity, taints *fit.Rejection
 	if !oci.Critical(pod) {
-		room = fit.Resources(resources.Requests(pod), others.requests, a.allocatableOf(node))
+		room = fit.Resources(podrules.Requests(pod), others.requests, a.allocatableOf(node))
 	}
 	if node != nil {
 		affinity, taints = fit.Affinity(pod, node), fit.Taints(pod, node)

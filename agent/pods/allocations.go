@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/pods/resources"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // allocations tracks the requests that the node has allocated to its pods, and wakes pods whose resize is deferred.
@@ -30,7 +31,7 @@ func newAllocations(allocatable corev1.ResourceList) *allocations {
 func (a *allocations) set(pod *corev1.Pod) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.put(pod.UID, resources.Demand{Allocated: resources.Requests(pod)})
+	a.put(pod.UID, resources.Demand{Allocated: podrules.Requests(pod)})
 }
 
 // resize allocates the desired requests, or says why the resize is deferred. Then it calls wake when the pod should try
@@ -40,12 +41,12 @@ func (a *allocations) resize(allocated, desired *corev1.Pod, wake func()) (why s
 	defer a.mu.Unlock()
 	uid := desired.UID
 	a.deferred[uid] = wake
-	a.put(uid, resources.Demand{Allocated: resources.Requests(allocated), Pending: desired, Since: waitingSince(desired)})
+	a.put(uid, resources.Demand{Allocated: podrules.Requests(allocated), Pending: desired, Since: waitingSince(desired)})
 	if !a.complete {
 		return "Node doesn't know all of its pods yet"
 	}
 	if why = resources.Lacks(a.allocatable, a.pods, uid); why == "" {
-		a.put(uid, resources.Demand{Allocated: resources.Requests(desired)})
+		a.put(uid, resources.Demand{Allocated: podrules.Requests(desired)})
 	}
 	return why
 }

@@ -36,8 +36,8 @@ func (c *nodeCgroups) apply(pods map[types.UID]*corev1.Pod) {
 	root := c.cfg.CgroupRoot
 	burstable := int64(0)
 	for _, pod := range pods {
-		if oci.QOS(pod) == corev1.PodQOSBurstable && !podrules.HasEnded(pod) {
-			request := oci.PodRequest(pod, corev1.ResourceCPU)
+		if podrules.QOSClass(pod) == corev1.PodQOSBurstable && !podrules.HasEnded(pod) {
+			request := podrules.Requests(pod)[corev1.ResourceCPU]
 			burstable += request.MilliValue()
 		}
 	}

@@ -65,37 +65,10 @@ func makeEmptyDir(dir string, v *corev1.EmptyDirVolumeSource, pod *corev1.Pod) e
 // memorySize is how much a volume in memory can hold, in bytes: its limit, and no more than the memory that the pod can
 // have; 0 if neither is bounded.
 func memorySize(v *corev1.EmptyDirVolumeSource, pod *corev1.Pod) int64 {
-	size := memoryLimit(pod)
+	limit := podrules.EnforcedLimit(&pod.Spec, corev1.ResourceMemory)
+	size := limit.Value()
 	if v.SizeLimit != nil && !v.SizeLimit.IsZero() && (size == 0 || v.SizeLimit.Value() < size) {
 		size = v.SizeLimit.Value()
 	}
 	return size
-}
-
-// memoryLimit is how much memory the pod's containers can have together, in bytes; 0 if one of them has no limit.
-func memoryLimit(pod *corev1.Pod) int64 {
-	if r := pod.Spec.Resources; r != nil && !r.Limits.Memory().IsZero() {
-		return r.Limits.Memory().Value()
-	}
-	var sum, largest int64
-	for i := range pod.Spec.InitContainers {
-		c := &pod.Spec.InitContainers[i]
-		limit := c.Resources.Limits.Memory().Value()
-		if limit == 0 {
-			return 0
-		}
-		if podrules.IsSidecar(c) {
-			sum += limit
-		} else {
-			largest = max(largest, sum+limit)
-		}
-	}
-	for i := range pod.Spec.Containers {
-		limit := pod.Spec.Containers[i].Resources.Limits.Memory().Value()
-		if limit == 0 {
-			return 0
-		}
-		sum += limit
-	}
-	return max(sum, largest)
 }

@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/server/kinds/podspec"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // limitAnnotation tells the reader of a pod what limit ranges have set.
@@ -26,7 +26,7 @@ func LimitRangeDefaults() Step {
 			fillPod(pod, r)
 		}
 		if a.Operation == Create { // it stays what it is when a pod is resized
-			pod.Status.QOSClass = podspec.QOS(&pod.Spec)
+			pod.Status.QOSClass = podrules.ComputeQOS(&pod.Spec)
 		}
 		return nil
 	}

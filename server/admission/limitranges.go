@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	utilerrors "k8s.io/apimachinery/pkg/util/errors"
 
-	"github.com/holt-project/holt/server/kinds/podspec"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // LimitRanges returns the step that holds pods, their containers, and claims to the limit ranges of their namespace.
@@ -38,7 +38,8 @@ func outside(item *corev1.LimitRangeItem, a *Attributes) []error {
 	case *corev1.Pod:
 		switch item.Type {
 		case corev1.LimitTypePod:
-			return demand{item, wholeRequests(&obj.Spec), wholeLimits(&obj.Spec)}.outside()
+			requests, limits := podrules.WithoutOverhead(obj)
+			return demand{item, requests, limits}.outside()
 		case corev1.LimitTypeContainer:
 			return containersOutside(item, &obj.Spec)
 		}
@@ -56,22 +57,6 @@ func containersOutside(item *corev1.LimitRangeItem, spec *corev1.PodSpec) []erro
 		errs = append(errs, demand{item, c.Resources.Requests, c.Resources.Limits}.outside()...)
 	}
 	return errs
-}
-
-func wholeRequests(spec *corev1.PodSpec) corev1.ResourceList {
-	total := podspec.Demand(spec, func(c *corev1.Container) corev1.ResourceList { return c.Resources.Requests })
-	if spec.Resources != nil {
-		podspec.Override(total, spec.Resources.Requests)
-	}
-	return total
-}
-
-func wholeLimits(spec *corev1.PodSpec) corev1.ResourceList {
-	total := podspec.Demand(spec, func(c *corev1.Container) corev1.ResourceList { return c.Resources.Limits })
-	if spec.Resources != nil {
-		podspec.Override(total, spec.Resources.Limits)
-	}
-	return total
 }
 
 // demand is what a pod, a container or a claim asks for, beside what it may.

@@ -6,8 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/failover"
-	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
 // DefaultTolerations returns the step that bounds how long a new pod stays on a lost node, unless the pod has its own
@@ -59,7 +59,7 @@ func keepDefaultTolerations(pod, old *corev1.Pod) {
 // PodTolerationRestriction does: they are not the first that such a node evicts.
 func tolerateMemoryPressure(pod *corev1.Pod) {
 	t := corev1.Toleration{Key: corev1.TaintNodeMemoryPressure, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule}
-	if podspec.QOS(&pod.Spec) != corev1.PodQOSBestEffort &&
+	if podrules.ComputeQOS(&pod.Spec) != corev1.PodQOSBestEffort &&
 		!slices.ContainsFunc(pod.Spec.Tolerations, func(own corev1.Toleration) bool { return covers(own, t) }) {
 		pod.Spec.Tolerations = append(pod.Spec.Tolerations, t)
 	}

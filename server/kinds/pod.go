@@ -106,7 +106,7 @@ func validatePodUpdate(obj, stored fsm.Value) field.ErrorList {
 }
 
 func startPod(p *corev1.Pod) {
-	p.Status = corev1.PodStatus{Phase: corev1.PodPending, QOSClass: podspec.QOS(&p.Spec)}
+	p.Status = corev1.PodStatus{Phase: corev1.PodPending, QOSClass: podrules.ComputeQOS(&p.Spec)}
 }
 
 func validatePod(obj fsm.Value) field.ErrorList {
@@ -159,7 +159,7 @@ func takePodStatus(p, body *corev1.Pod) field.ErrorList {
 	}
 	class := p.Status.QOSClass
 	p.Status = body.Status
-	setDefault(&class, podspec.QOS(&p.Spec))
+	setDefault(&class, podrules.ComputeQOS(&p.Spec))
 	p.Status.QOSClass = class
 	setDefault(&p.Status.Phase, corev1.PodPending)
 	return errs

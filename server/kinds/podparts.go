@@ -55,7 +55,7 @@ func takeResize(p, body *corev1.Pod) field.ErrorList {
 		errs = append(errs, resized(p.Spec.Resources, want, field.NewPath("spec", "resources"))...)
 	}
 	podrules.DefaultPod(&p.Spec)
-	if now, class := podspec.QOS(&p.Spec), podspec.QOS(&before.Spec); now != class {
+	if now, class := podrules.ComputeQOS(&p.Spec), podrules.ComputeQOS(&before.Spec); now != class {
 		errs = append(errs, field.Invalid(field.NewPath("spec"), now, "Pod QOS Class may not change as a result of resizing"))
 	}
 	return append(errs, respecified(p, before)...)

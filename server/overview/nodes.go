@@ -10,7 +10,6 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/internal/podrules"
-	"github.com/holt-project/holt/server/quota"
 )
 
 const (
@@ -112,7 +111,7 @@ func nodeConditions(n *corev1.Node) (ready corev1.NodeCondition, short []string)
 func requestedOn(v fsm.View, node string) (sum amounts) {
 	for o := range v.ByIndex("pods", "node", node) {
 		if pod := o.Value.(*corev1.Pod); !podrules.HasEnded(pod) {
-			sum.add(quota.Requests(pod))
+			sum.add(podrules.HeldRequests(pod))
 			sum[len(sum)-1]++ // the pod itself
 		}
 	}

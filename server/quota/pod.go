@@ -12,7 +12,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
-	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
 // Expires returns when an object that is being deleted takes nothing more although it is still there: a pod that has had
@@ -30,7 +29,7 @@ func usePod(u corev1.ResourceList, pod *corev1.Pod, limited corev1.ResourceList)
 	u[corev1.ResourcePods] = number(1)
 	for name := range limited {
 		if name != corev1.ResourcePods && name != countPrefix+podsResource {
-			compute(u, Requests(pod), limits(pod))
+			compute(u, podrules.HeldRequests(pod), podrules.HeldLimits(pod))
 			return
 		}
 	}
@@ -65,97 +64,13 @@ func extended(name corev1.ResourceName) bool {
 	return !native && len(validation.IsQualifiedName(corev1.DefaultResourceRequestsPrefix+string(name))) == 0
 }
 
-// Requests is what a pod may hold at any time: what it asks for, or what its node still gives it while it is resized.
-func Requests(pod *corev1.Pod) corev1.ResourceList {
-	total := corev1.ResourceList{}
-	asked := !infeasible(pod)
-	if asked {
-		total = podspec.Demand(&pod.Spec, func(c *corev1.Container) corev1.ResourceList { return c.Resources.Requests })
-	}
-	if statuses := telling(pod); len(statuses) > 0 {
-		podspec.Raise(total, podspec.Demand(&pod.Spec, func(c *corev1.Container) corev1.ResourceList {
-			return given(statuses[c.Name], c, asked)
-		}))
-		podspec.Raise(total, podspec.Demand(&pod.Spec, func(c *corev1.Container) corev1.ResourceList {
-			if s := statuses[c.Name]; s != nil && s.Resources != nil && s.Resources.Requests != nil {
-				return s.Resources.Requests
-			}
-			return given(statuses[c.Name], c, asked)
-		}))
-	}
-	if pod.Spec.Resources != nil {
-		podspec.Override(total, pod.Spec.Resources.Requests)
-	}
-	podspec.Add(total, pod.Spec.Overhead)
-	return total
-}
-
-// infeasible reports whether the pod asks for more than its node could ever give: then the request does not count.
-func infeasible(pod *corev1.Pod) bool {
-	for _, c := range pod.Status.Conditions {
-		if c.Type == corev1.PodResizePending {
-			return c.Reason == corev1.PodReasonInfeasible
-		}
-	}
-	return false
-}
-
-// telling returns the statuses that say what their containers have, by name. Few do.
-func telling(pod *corev1.Pod) map[string]*corev1.ContainerStatus {
-	var out map[string]*corev1.ContainerStatus
-	for _, statuses := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
-		for i := range statuses {
-			if s := &statuses[i]; s.AllocatedResources != nil || s.Resources != nil {
-				if out == nil {
-					out = map[string]*corev1.ContainerStatus{}
-				}
-				out[s.Name] = s
-			}
-		}
-	}
-	return out
-}
-
-// given is what the node has set aside for a container, or what that asks for if nobody says and asking counts.
-func given(s *corev1.ContainerStatus, c *corev1.Container, asked bool) corev1.ResourceList {
-	switch {
-	case s != nil && s.AllocatedResources != nil:
-		return s.AllocatedResources
-	case asked:
-		return c.Resources.Requests
-	}
-	return nil
-}
-
-func limits(pod *corev1.Pod) corev1.ResourceList {
-	total := podspec.Demand(&pod.Spec, func(c *corev1.Container) corev1.ResourceList { return c.Resources.Limits })
-	if statuses := telling(pod); len(statuses) > 0 {
-		podspec.Raise(total, podspec.Demand(&pod.Spec, func(c *corev1.Container) corev1.ResourceList {
-			if s := statuses[c.Name]; s != nil && s.Resources != nil && s.Resources.Limits != nil {
-				return s.Resources.Limits
-			}
-			return c.Resources.Limits
-		}))
-	}
-	if pod.Spec.Resources != nil {
-		podspec.Override(total, pod.Spec.Resources.Limits)
-	}
-	for name, amount := range pod.Spec.Overhead {
-		if have, limited := total[name]; limited && !have.IsZero() {
-			have.Add(amount)
-			total[name] = have
-		}
-	}
-	return total
-}
-
 // demanded are the amounts that each container must name if a quota limits them. Kubernetes adds no others.
 var demanded = []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceRequestsCPU,
 	corev1.ResourceRequestsMemory, corev1.ResourceLimitsCPU, corev1.ResourceLimitsMemory}
 
 // Unnamed returns an error that lists the containers that omit a resource of limits, or nil.
 func Unnamed(pod *corev1.Pod, limits corev1.ResourceList) error {
-	if podspec.WholePod(&pod.Spec) {
+	if podrules.HasPodLevelResources(&pod.Spec) {
 		return nil
 	}
 	missing := map[corev1.ResourceName][]string{}

@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/podspec"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Selects reports whether obj is within all scopes of spec. Only pods and claims have scopes.
@@ -44,9 +44,9 @@ func podWithin(r corev1.ScopedResourceSelectorRequirement, pod *corev1.Pod) bool
 	case corev1.ResourceQuotaScopeNotTerminating:
 		return !bounded(pod)
 	case corev1.ResourceQuotaScopeBestEffort:
-		return podspec.QOS(&pod.Spec) == corev1.PodQOSBestEffort
+		return podrules.ComputeQOS(&pod.Spec) == corev1.PodQOSBestEffort
 	case corev1.ResourceQuotaScopeNotBestEffort:
-		return podspec.QOS(&pod.Spec) != corev1.PodQOSBestEffort
+		return podrules.ComputeQOS(&pod.Spec) != corev1.PodQOSBestEffort
 	case corev1.ResourceQuotaScopePriorityClass:
 		var names []string
 		if pod.Spec.PriorityClassName != "" {

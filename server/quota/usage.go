@@ -77,3 +77,12 @@ func useClaim(u corev1.ResourceList, c *corev1.PersistentVolumeClaim) {
 	size.RoundUp(0) // whole bytes
 	put(corev1.ResourceRequestsStorage, size)
 }
+
+// Add adds the amounts of more to list.
+func Add(list, more corev1.ResourceList) {
+	for name, amount := range more {
+		sum := list[name].DeepCopy()
+		sum.Add(amount)
+		list[name] = sum
+	}
+}

@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/holt-project/holt/server/quota"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // The resources that nearly every pod is about have places of their own; all others are in a map.
@@ -59,7 +59,7 @@ func amountsOf(list corev1.ResourceList) amounts {
 }
 
 // requests is what the pod takes of a node.
-func requests(pod *corev1.Pod) amounts { return amountsOf(quota.Requests(pod)) }
+func requests(pod *corev1.Pod) amounts { return amountsOf(podrules.HeldRequests(pod)) }
 
 // weighed is what the pod counts for when nodes are compared: CPU and memory.
 func (a amounts) weighed() [2]int64 {

@@ -5,6 +5,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // The cgroups of pods that have no guarantee, below the root of all. Guaranteed pods are directly below it.
@@ -24,7 +26,7 @@ func ShimGroup(root string, uid types.UID) string {
 // Group is the cgroup of a pod below root, by its class, which does not change in its life.
 func Group(root string, pod *corev1.Pod) string {
 	class := ""
-	switch QOS(pod) {
+	switch podrules.QOSClass(pod) {
 	case corev1.PodQOSBurstable:
 		class = BurstableGroup
 	case corev1.PodQOSBestEffort:

@@ -104,7 +104,7 @@ const nodeCritical = 2_000_001_000
 // oomScore says whom the kernel kills first when the node has no memory left, as the kubelet sets it: what asked
 // for nothing first, what has its limits guaranteed last; never less than floor.
 func oomScore(pod *corev1.Pod, c *corev1.Container, capacity corev1.ResourceList, floor int) int {
-	class := QOS(pod)
+	class := podrules.QOSClass(pod)
 	switch {
 	case class == corev1.PodQOSGuaranteed, pod.Spec.Priority != nil && *pod.Spec.Priority >= nodeCritical:
 		return max(-997, floor)

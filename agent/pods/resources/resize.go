@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // resizable are the resources that a container can be given more or less of while it runs.
@@ -19,9 +20,10 @@ var resizable = []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory}
 
 // Infeasible says why the pod's requests would not fit even on the empty node. It is empty if they would.
 func Infeasible(allocatable corev1.ResourceList, pod *corev1.Pod) string {
+	requests := podrules.Requests(pod)
 	for _, name := range resizable {
 		capacity, known := allocatable[name]
-		wanted := oci.PodRequest(pod, name)
+		wanted := requests[name]
 		if known && wanted.Cmp(capacity) > 0 {
 			return fmt.Sprintf("Node didn't have enough capacity: %s, requested: %s, capacity: %s", name, &wanted, &capacity)
 		}
@@ -65,7 +67,7 @@ func Lacks(allocatable corev1.ResourceList, pods map[types.UID]Demand, uid types
 
 // growth is how much more the pod wants. Resources that shrink are left out.
 func (d Demand) growth() corev1.ResourceList {
-	out := Requests(d.Pending)
+	out := podrules.Requests(d.Pending)
 	subtract(out, d.Allocated)
 	maps.DeleteFunc(out, func(_ corev1.ResourceName, q resource.Quantity) bool { return q.Sign() <= 0 })
 	return out
@@ -74,7 +76,7 @@ func (d Demand) growth() corev1.ResourceList {
 // queueOrder is the kubelet's: higher priority, then guaranteed pods, then the longer wait.
 func queueOrder(a, b Demand) int {
 	class := func(s Demand) int {
-		if oci.QOS(s.Pending) == corev1.PodQOSGuaranteed {
+		if podrules.QOSClass(s.Pending) == corev1.PodQOSGuaranteed {
 			return 0
 		}
 		return 1

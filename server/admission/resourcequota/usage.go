@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/quota"
 )
 
@@ -85,7 +84,7 @@ func (t *usage) catchUp(now time.Time) error {
 // add counts a stored object.
 func (t *usage) add(o *fsm.Object) {
 	charge := quota.Charge(&t.spec, o.Resource, o.Value, time.Time{})
-	podspec.Add(t.used, charge)
+	quota.Add(t.used, charge)
 	if at, expires := quota.Expires(o.Value); expires {
 		share := charge.DeepCopy()
 		quota.Sub(share, quota.Charge(&t.spec, o.Resource, o.Value, at.Add(1)))
@@ -98,7 +97,7 @@ func (t *usage) remove(o *fsm.Object) {
 	quota.Sub(t.used, quota.Charge(&t.spec, o.Resource, o.Value, time.Time{}))
 	if e := t.ending[o.Key]; e != nil {
 		if e.expired {
-			podspec.Add(t.used, e.share)
+			quota.Add(t.used, e.share)
 		}
 		delete(t.ending, o.Key)
 	}
@@ -127,7 +126,7 @@ func (t *usage) reserve(c *reservation, more corev1.ResourceList) {
 	if len(more) == 0 {
 		return
 	}
-	podspec.Add(t.reserved, more)
+	quota.Add(t.reserved, more)
 	if t.pending[c.key] == nil {
 		t.pending[c.key] = map[*reservation]bool{}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/quota"
 )
 
@@ -48,7 +47,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	want := corev1.ResourceQuotaStatus{Hard: q.Spec.Hard.DeepCopy(), Used: quota.Zero(q.Spec.Hard)}
 	for _, kind := range quota.Resources(&q.Spec) {
 		for o := range v.List(kind, q.Namespace) {
-			podspec.Add(want.Used, quota.Charge(&q.Spec, kind, o.Value, now))
+			quota.Add(want.Used, quota.Charge(&q.Spec, kind, o.Value, now))
 			if at, expires := quota.Expires(o.Value); expires && !now.After(at) {
 				p.At(at.Add(time.Nanosecond))
 			}

@@ -243,24 +243,6 @@ func TestValidateUpdate(t *testing.T) {
 	}
 }
 
-func TestQOS(t *testing.T) {
-	for text, want := range map[string]corev1.PodQOSClass{
-		container(""): corev1.PodQOSBestEffort,
-		container("resources: {limits: {example.com/gpu: 1}}"):                            corev1.PodQOSBestEffort,
-		container("resources: {requests: {cpu: 1}}"):                                      corev1.PodQOSBurstable,
-		container("resources: {limits: {cpu: 1}}"):                                        corev1.PodQOSBurstable,
-		container("resources: {limits: {cpu: 1, memory: 1Gi}}"):                           corev1.PodQOSGuaranteed,
-		container("resources: {limits: {cpu: 1, memory: 1Gi}, requests: {cpu: 500m}}"):    corev1.PodQOSBurstable,
-		spec("initContainers: [{name: x, image: i, resources: {limits: {cpu: 1}}}]"):      corev1.PodQOSBurstable,
-		spec("resources: {limits: {cpu: 1, memory: 1Gi}}"):                                corev1.PodQOSGuaranteed,
-		container("resources: {limits: {cpu: 1, memory: 1Gi}, requests: {cpu: '1000m'}}"): corev1.PodQOSGuaranteed,
-	} {
-		if got := podspec.QOS(parse(t, text)); got != want {
-			t.Errorf("%s: %s, want %s", text, got, want)
-		}
-	}
-}
-
 func TestDefaultedIsValid(t *testing.T) {
 	text := spec("hostNetwork: true, volumes: [{name: v}, {name: s, secret: {secretName: s}}, {name: h, hostPath: {path: /a}}], " +
 		"initContainers: [{name: x, image: i, ports: [{containerPort: 80}]}], serviceAccount: old")

@@ -10,6 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // plainResources are those without a prefix that a container may ask for.
@@ -28,7 +30,7 @@ func ValidateResources(r *corev1.ResourceRequirements, path *field.Path) field.E
 			}
 			continue
 		}
-		if !Overcommits(name) && !equal(request, limit) {
+		if !Overcommits(name) && !request.Equal(limit) {
 			errs = append(errs, field.Invalid(requests, request.String(), fmt.Sprintf("must be equal to %s limit of %s", name, limit.String())))
 		} else if request.Cmp(limit) > 0 {
 			errs = append(errs, field.Invalid(requests, request.String(),
@@ -87,7 +89,7 @@ func sortedNames(list corev1.ResourceList) []corev1.ResourceName {
 // validateWhole checks that what a pod has as a whole is enough for its containers.
 func validateWhole(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	sum := Demand(spec, func(c *corev1.Container) corev1.ResourceList { return c.Resources.Requests })
+	sum := podrules.ContainerRequests(spec)
 	for _, name := range sortedNames(spec.Resources.Requests) {
 		whole, needed := spec.Resources.Requests[name], sum[name]
 		if needed.Cmp(whole) > 0 {
