@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -110,13 +111,7 @@ func toleratesMemoryPressure(pod *corev1.Pod) bool {
 // Run watches over the node until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		pause := m.look(ctx)
-		t := time.NewTimer(pause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-		}
+		sleep.For(ctx, m.look(ctx))
 	}
 }
 

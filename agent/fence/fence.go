@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -87,9 +88,7 @@ func (f *Fence) Await(ctx context.Context, pod *corev1.Pod) (time.Duration, erro
 		if err == nil {
 			return asked + fence.Term(pod), nil
 		}
-		select {
-		case <-time.After(retry):
-		case <-ctx.Done():
+		if !sleep.For(ctx, retry) {
 			return 0, errors.Join(ctx.Err(), err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -192,12 +193,8 @@ func insist(ctx context.Context, times int, delay time.Duration, try func() erro
 
 // rest waits a little longer than delay, and differently each time, so that nodes do not return together.
 func rest(ctx context.Context, delay time.Duration) error {
-	select {
-	case <-time.After(delay + rand.N(delay/4+1)):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	sleep.For(ctx, delay+rand.N(delay/4+1))
+	return context.Cause(ctx)
 }
 
 // progress is how far a transfer is, in bytes as they are sent.

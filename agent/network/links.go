@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/netdump"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -100,7 +101,7 @@ func poll(ctx context.Context, what string, done func() (bool, error)) error {
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return fmt.Errorf("%s does not come up: %w", what, err)
 		}
-		sleep(ctx, pause)
+		sleep.For(ctx, pause)
 	}
 }
 

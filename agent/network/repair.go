@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -49,11 +50,11 @@ func (n *Network) Run(ctx context.Context) error {
 			n.log.Error("the node's network cannot be restored yet; trying again", "error", err)
 		}
 		failure = fmt.Sprint(err)
-		sleep(ctx, repairPause)
+		sleep.For(ctx, repairPause)
 		select {
 		case <-n.wakeups.signal:
 			full = false
-			sleep(ctx, repairDelay)
+			sleep.For(ctx, repairDelay)
 		case <-resync.C:
 			full = true
 		case <-ctx.Done():
@@ -88,7 +89,7 @@ func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) erro
 			var discard [1]byte
 			for ctx.Err() == nil {
 				if _, err := socket.Read(discard[:]); err != nil {
-					sleep(ctx, repairDelay)
+					sleep.For(ctx, repairDelay)
 				}
 				w.wake()
 			}
@@ -214,11 +215,4 @@ func (n *Network) ensureRouting() (written []string, err error) {
 		errs = append(errs, err)
 	}
 	return written, errors.Join(errs...)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -16,6 +16,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // Config describes the node.
@@ -154,7 +155,7 @@ func (e *Enforcer) Run(ctx context.Context) {
 		if sweep == nil && e.mode.Load() == enforcing {
 			sweep = time.After(time.Second)
 		}
-		sleep(ctx, pause)
+		sleep.For(ctx, pause)
 	}
 }
 

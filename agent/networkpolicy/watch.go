@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 var policiesGVR = networkingv1.SchemeGroupVersion.WithResource("networkpolicies")
@@ -27,7 +28,7 @@ func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...
 			break
 		}
 		if !apierrors.IsForbidden(err) { // the agent's other watches log the cause
-			sleep(ctx, retry)
+			sleep.For(ctx, retry)
 			continue
 		}
 		if e.mode.Load() == inherited { // policies exist, so this answer must not lift them
@@ -38,7 +39,7 @@ func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...
 			e.log.Warn("this node enforces no NetworkPolicy until the servers are upgraded", "error", err)
 			e.PoliciesListed()
 		}
-		sleep(ctx, olderRetry)
+		sleep.For(ctx, olderRetry)
 	}
 	policies := client.NewCache[networkingv1.NetworkPolicy](c, policiesGVR, "", func() {}, e.log)
 	policies.Observe(e.SetPolicy)
@@ -84,7 +85,7 @@ func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *core
 		if !errors.Is(err, ErrIncomplete) {
 			return err
 		}
-		if sleep(ctx, pause); ctx.Err() != nil {
+		if !sleep.For(ctx, pause) {
 			return fmt.Errorf("%w: %w", err, ctx.Err())
 		}
 	}
@@ -106,11 +107,4 @@ func listPolicies(ctx context.Context, c *client.Client, namespace, query string
 	var list networkingv1.NetworkPolicyList
 	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(policiesGVR, namespace, "", ""), Query: query}, &list)
 	return list.Items, err
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 var nodes = corev1.SchemeGroupVersion.WithResource("nodes")
@@ -99,20 +100,9 @@ func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 		if err != nil && first {
 			r.log.Info("the node is not registered yet; it is tried again", "error", err)
 		}
-		if err := pause(ctx); err != nil {
-			return nil, err
+		if !sleep.For(ctx, retryPause) {
+			return nil, ctx.Err()
 		}
-	}
-}
-
-func pause(ctx context.Context) error {
-	t := time.NewTimer(retryPause)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -161,12 +151,12 @@ func (r *Registrar) Keep(ctx context.Context, changed <-chan struct{}, seen func
 		if n := seen(); n == nil || r.differs(n, images()) {
 			if err := r.report(ctx, images()); err != nil && ctx.Err() == nil {
 				r.log.Warn("the node's status could not be written; it is tried again", "error", err)
-				if pause(ctx) == nil {
+				if sleep.For(ctx, retryPause) {
 					continue
 				}
 			}
 			// A leader that sees it otherwise must not make both write as fast as they can.
-			if pause(ctx) != nil {
+			if !sleep.For(ctx, retryPause) {
 				return
 			}
 		}

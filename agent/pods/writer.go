@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/pods/status"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // statusTimeout bounds one write of a status.
@@ -97,11 +98,15 @@ func (s *statusWriter) run(ctx context.Context) {
 			continue
 		}
 		if wait := s.hold(seen, pod); wait > 0 {
-			pause(ctx, wait, s.kick, true)
+			sleep.OrWake(ctx, wait, s.kick)
 			continue
 		}
 		if err := s.write(ctx, seen, pod); err != nil {
-			pause(ctx, s.retry.pause(), s.kick, apierrors.IsConflict(err))
+			if apierrors.IsConflict(err) { // the pod's next version resolves it
+				sleep.OrWake(ctx, s.retry.pause(), s.kick)
+			} else {
+				sleep.For(ctx, s.retry.pause())
+			}
 			continue
 		}
 		s.retry.reset()
@@ -140,18 +145,4 @@ func (s *statusWriter) write(ctx context.Context, seen, pod *corev1.Pod) error {
 		s.log.Warn("status is not written; it is tried again", "error", err)
 	}
 	return err
-}
-
-// pause waits, or less if early and something happens.
-func pause(ctx context.Context, d time.Duration, happened <-chan struct{}, early bool) {
-	if !early {
-		happened = nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-happened:
-	case <-ctx.Done():
-	}
 }

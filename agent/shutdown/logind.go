@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/login1"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // again is the pause before logind is asked again, after it has gone.
@@ -36,11 +38,7 @@ func (m *Manager) Follow(ctx context.Context) {
 		if !reached && errors.Is(err, fs.ErrNotExist) {
 			return
 		}
-		t := time.NewTimer(again)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if !sleep.For(ctx, again) {
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // The pause before the feed is requested again grows from the first to the second.
@@ -40,6 +41,6 @@ func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.L
 			level = slog.LevelDebug
 		}
 		log.Log(ctx, level, "the feed of sites ended; it is resumed", "error", err)
-		sleep(ctx, pause/2+rand.N(pause))
+		sleep.For(ctx, pause/2+rand.N(pause))
 	}
 }

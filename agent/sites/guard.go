@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // resolveInterval is how often the name of an ExternalName Service is looked up.
@@ -94,7 +95,7 @@ type resolution struct {
 // keepResolving sends each change of a name's addresses. The addresses stay while the name server is down.
 func keepResolving(ctx context.Context, name string, g Guard, out chan<- resolution, log *slog.Logger) {
 	var last []netip.Addr
-	for failing := false; ctx.Err() == nil; sleep(ctx, resolveInterval) {
+	for failing := false; ctx.Err() == nil; sleep.For(ctx, resolveInterval) {
 		addrs, err := g.resolve(ctx, name, false)
 		if ctx.Err() != nil {
 			return

@@ -231,10 +231,3 @@ func send[T any](ctx context.Context, c chan<- T, value T) {
 	case <-ctx.Done():
 	}
 }
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // Options are the flags and streams of holt reset.
@@ -176,9 +177,7 @@ func retry(ctx context.Context, limit time.Duration, try func(context.Context) e
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return last
 		}
 	}

@@ -19,6 +19,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // The pause before a broken watch is tried again grows from the first to the second.
@@ -135,17 +137,8 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 			level = slog.LevelDebug // servers end watches that are old
 		}
 		c.log.Log(ctx, level, "watch ended; it is resumed", "resource", c.resource.Resource, "error", err)
-		wait(ctx, pause/2+rand.N(pause))
+		sleep.For(ctx, pause/2+rand.N(pause))
 		pause = min(2*pause, maxRetry)
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }
 

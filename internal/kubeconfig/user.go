@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // The lifetimes that the cluster's signer grants.
@@ -92,10 +93,8 @@ func awaitCertificate(ctx context.Context, c *client.Client, name string) ([]byt
 				return nil, errors.New(condition.Message)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return nil, ctx.Err()
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

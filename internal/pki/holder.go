@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // Renewal: a certificate is replaced when about two thirds of its life are over, which leaves months for a cluster that is
@@ -79,9 +81,7 @@ func (h *Holder) Keep(ctx context.Context, sign func(ctx context.Context, csrPEM
 				log.Info("the certificate was renewed", "ends", h.ends())
 			}
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !sleep.For(ctx, wait) {
 			return
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/fdstore"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -163,7 +164,7 @@ func inUse(dataDir string) bool {
 
 func (p *Process) commitWhenReady(ctx context.Context) {
 	for since := time.Now(); time.Since(since) < probation; {
-		if !pause(ctx, pollInterval) {
+		if !sleep.For(ctx, pollInterval) {
 			return
 		}
 		if !p.cfg.Ready() {
@@ -179,14 +180,4 @@ func (p *Process) commitWhenReady(ctx context.Context) {
 		p.cfg.Log.Warn("the files of the upgrade could not be cleaned up", "error", err)
 	}
 	p.setState("", false)
-}
-
-// pause returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

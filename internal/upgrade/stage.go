@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const describeTimeout = 30 * time.Second
@@ -58,7 +59,7 @@ func (p *Process) check(ctx context.Context, accept func(Description) error) err
 		cmd := exec.CommandContext(ctx, p.folder.binary(), append([]string{"upgrade", "describe", "--"}, os.Args[1:]...)...)
 		cmd.WaitDelay = describeTimeout
 		out, err := cmd.Output()
-		if errors.Is(err, syscall.ETXTBSY) && pause(ctx, pollInterval) { // a forked child still has the file open
+		if errors.Is(err, syscall.ETXTBSY) && sleep.For(ctx, pollInterval) { // a forked child still has the file open
 			continue
 		}
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {

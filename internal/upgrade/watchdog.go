@@ -9,6 +9,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -50,7 +52,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have ended
 		}
 	}
-	if os.Getenv("NOTIFY_SOCKET") != "" || !pause(ctx, supervisorWait) || inUse(t.DataDir) {
+	if os.Getenv("NOTIFY_SOCKET") != "" || !sleep.For(ctx, supervisorWait) || inUse(t.DataDir) {
 		return nil
 	}
 	return fmt.Errorf("execute %s: %w", t.Previous, syscall.Exec(t.Previous, t.Args, os.Environ()))
@@ -59,7 +61,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 // awaitFailure returns no reason if the trial is committed or called off.
 func awaitFailure(ctx context.Context, f folder, t trial, staged fs.FileInfo) (reason string) {
 	deadline, started := time.Now().Add(StopTimeout), false
-	for pause(ctx, pollInterval) && isFile(f.binary(), staged) {
+	for sleep.For(ctx, pollInterval) && isFile(f.binary(), staged) {
 		switch {
 		case os.Getppid() != t.PID:
 			return "the new binary ended during its start"
@@ -85,7 +87,7 @@ func endParent(ctx context.Context, pid int, signal syscall.Signal, wait time.Du
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for os.Getppid() == pid {
-		if !pause(ctx, pollInterval) {
+		if !sleep.For(ctx, pollInterval) {
 			return
 		}
 	}

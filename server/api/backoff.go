@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // backoff spaces attempts, from 10 ms doubling up to 250 ms, with jitter: short enough that a write is through soon
@@ -29,13 +31,7 @@ func (b *backoff) wait(ctx context.Context) bool {
 	if time.Now().After(b.end) {
 		return false
 	}
-	t := time.NewTimer(b.next/2 + rand.N(b.next))
-	defer t.Stop()
+	pause := b.next/2 + rand.N(b.next)
 	b.next = min(2*b.next, backoffLast)
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, pause)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/storage"
 )
 
@@ -72,7 +73,7 @@ func (ws *watches) watchPeers(w http.ResponseWriter, r *request) {
 
 func streamPeers(ctx context.Context, watcher *storage.Watcher, frames *frameWriter) error {
 	const mostSkipped = 100 // then a bookmark keeps the client's revision within the history
-	for skipped := 0; ; rest(ctx) {
+	for skipped := 0; ; sleep.For(ctx, breath) {
 		if err := frames.flush(); err != nil {
 			return err
 		}

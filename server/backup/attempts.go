@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -41,9 +42,7 @@ func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (
 		if c.Repeating != nil {
 			c.Repeating(err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return nil, errors.Join(ctx.Err(), err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -85,11 +86,7 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 	wait := min(time.Until(s.newest().Add(s.Interval)), s.Interval) // the clock may have been set back
 	for {
-		timer := time.NewTimer(wait)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !sleep.For(ctx, wait) {
 			return
 		}
 		err := s.once(ctx)

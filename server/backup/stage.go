@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -58,10 +59,7 @@ func (l pacedLog) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result
 	defer cancel()
 	res, err := l.Log.ProposeCommand(bounded, c)
 	if took := time.Since(began); err == nil && took > slowPiece {
-		select {
-		case <-time.After(took):
-		case <-ctx.Done(): // the next command fails
-		}
+		sleep.For(ctx, took) // if ctx ends, the next command fails
 	}
 	return res, err
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // LimitCPU calls evaluate with a context that ends once the call has used this much processor time, and reports whether
@@ -20,10 +22,7 @@ func LimitCPU(limit time.Duration, evaluate func(context.Context)) (enough bool)
 	watch := time.AfterFunc(limit, func() {
 		defer cancel()
 		for ctx.Err() == nil && threadTime(thread) < end {
-			select {
-			case <-ctx.Done():
-			case <-time.After(limit / 20):
-			}
+			sleep.For(ctx, limit/20)
 		}
 	})
 	defer watch.Stop()

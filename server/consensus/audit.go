@@ -7,12 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // keptDigests is how many of the latest entries a server remembers the digest of: enough for a peer that lags a little.
@@ -58,11 +58,7 @@ type auditor struct {
 func (a *auditor) loop() {
 	for {
 		a.round()
-		timer := time.NewTimer(a.cfg.Timing.Audit)
-		select {
-		case <-timer.C:
-		case <-a.life.ctx.Done():
-			timer.Stop()
+		if !sleep.For(a.life.ctx, a.cfg.Timing.Audit) {
 			return
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -96,7 +98,7 @@ func (a *autopilot) run(ctx context.Context) {
 		if err == nil && len(servers) > len(a.members.voters()) {
 			wait = promotionTick
 		}
-		if !sleep(ctx, changed, wait) {
+		if !sleep.OrWake(ctx, wait, changed) {
 			return
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -44,7 +46,7 @@ func (m *electionMeter) loop() {
 			stuck = time.Time{}
 			m.timers.raise(m.timers.level()+1, "elections fail although a majority answers")
 		}
-		if !sleep(l.life.ctx, changed, wait) {
+		if !sleep.OrWake(l.life.ctx, wait, changed) {
 			return
 		}
 	}

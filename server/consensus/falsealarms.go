@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
@@ -39,7 +40,7 @@ func (m *silenceMeter) loop() {
 			m.ended(time.Now())
 			m.contact = time.Time{}
 		}
-		if !sleep(l.life.ctx, changed, wait) {
+		if !sleep.OrWake(l.life.ctx, wait, changed) {
 			return
 		}
 	}
@@ -80,7 +81,7 @@ func (m *silenceMeter) ended(end time.Time) {
 		ctx, cancel := l.life.bounded(context.Background())
 		defer cancel()
 		if m.timers.level() == 0 {
-			sleep(ctx, nil, m.timers.floor.Lease) // after a stall, raft may need a moment to learn of its successor
+			sleep.For(ctx, m.timers.floor.Lease) // after a stall, raft may need a moment to learn of its successor
 			if l.leads() && l.raft.CurrentTerm() == term {
 				return
 			}

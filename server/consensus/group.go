@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // Group observes and changes the members, for the leader's autopilot and for administrators. Any goroutine may call its
@@ -77,7 +78,7 @@ func (g *Group) Promote(ctx context.Context, name string) error {
 		if p.caughtUp(ctx)[server.ID] {
 			return g.members.promote(ctx, server.ID)
 		}
-		if !sleep(ctx, nil, promotionTick) {
+		if !sleep.For(ctx, promotionTick) {
 			return context.Cause(ctx)
 		}
 	}

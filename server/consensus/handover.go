@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // handover gives leadership to another server (Ongaro's dissertation, section 3.10). The library's own transfer is not
@@ -155,7 +157,7 @@ func (h *handover) catchUp(ctx context.Context, target raft.Server) error {
 		if err == nil && a.ID == string(target.ID) && a.Last >= h.raft.LastIndex() {
 			return nil
 		}
-		if !sleep(ctx, h.leadership.changed.wait(), h.leadership.cfg.Timing.Commit) {
+		if !sleep.OrWake(ctx, h.leadership.cfg.Timing.Commit, h.leadership.changed.wait()) {
 			return errors.Join(context.Cause(ctx), err)
 		}
 		if !h.leadership.leads() {

@@ -1,6 +1,10 @@
 package consensus
 
-import "context"
+import (
+	"context"
+
+	"github.com/holt-project/holt/internal/sleep"
+)
 
 // Lead calls services each time that this server has become the leader and has applied everything committed
 // before. The context that services gets ends when leadership does, and Lead waits for services to return before it
@@ -47,7 +51,7 @@ func (l *leadership) elected(ctx context.Context) (term uint64, ok bool) {
 		if err == nil {
 			return term, true
 		}
-		sleep(ctx, changed, retryPause)
+		sleep.OrWake(ctx, retryPause, changed)
 	}
 	return 0, false
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
@@ -65,22 +66,10 @@ func (r *reads) linearize(ctx context.Context) error {
 			r.caughtUp.Store(true)
 			return nil
 		}
-		if !sleep(ctx, changed, retryPause) {
+		if !sleep.OrWake(ctx, retryPause, changed) {
 			return noQuorum(ctx, err)
 		}
 	}
-}
-
-// sleep returns after d, or earlier when something changes. It is false when ctx has ended.
-func sleep(ctx context.Context, changed <-chan struct{}, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-changed:
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 func (r *reads) readIndex(ctx context.Context) (uint64, error) {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // exchangeInterval is how often a server asks the other members for their timeouts.
@@ -51,7 +53,7 @@ func (e *timersExchange) loop() {
 		if servers := e.members.servers(); len(servers) > 1 {
 			life.spawn(func() { e.learn(servers) })
 		}
-		if !sleep(life.ctx, nil, exchangeInterval) {
+		if !sleep.For(life.ctx, exchangeInterval) {
 			return
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // progressInterval is how often a starting server logs how far it is.
@@ -79,7 +81,7 @@ func (s *startup) describe() string {
 // logProgress logs each change of the activity until the server has caught up or closes. A quick start logs nothing.
 func logProgress(s *Server) {
 	began, logged := time.Now(), ""
-	for sleep(s.life.ctx, nil, progressInterval) {
+	for sleep.For(s.life.ctx, progressInterval) {
 		activity := s.engine.startup.describe()
 		if s.assembled.Load() {
 			if s.reads.caughtUp.Load() {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // give hands leadership to the server of that name, or to the one that is furthest if name is empty.
@@ -52,7 +54,7 @@ func (h *handover) known(ctx context.Context) {
 	defer cancel()
 	for {
 		changed := h.leadership.changed.wait()
-		if _, address, _ := h.leadership.leader(); address != "" || !sleep(ctx, changed, retryPause) {
+		if _, address, _ := h.leadership.leader(); address != "" || !sleep.OrWake(ctx, retryPause, changed) {
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -140,9 +141,7 @@ func (g *Group) awaitLeader(ctx context.Context) string {
 		if name, _, _ := g.observe.Leader(); name != "" {
 			return name
 		}
-		select {
-		case <-time.After(electionPoll):
-		case <-ctx.Done():
+		if !sleep.For(ctx, electionPoll) {
 			return ""
 		}
 	}

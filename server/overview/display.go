@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -65,10 +66,8 @@ func (d Display) Run(ctx context.Context, fetch func(context.Context) (*Report, 
 		} else if err := d.print(r); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, watchInterval) {
 			return nil
-		case <-time.After(watchInterval):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/linux/neighbor"
 	"github.com/holt-project/holt/internal/linux/neighbor/patience"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -52,9 +53,7 @@ func (a *Address) Run(ctx context.Context, cluster Cluster) {
 			a.log.Warn("this server cannot hold the virtual IP; it keeps trying", "error", err)
 		}
 		a.rival.Store(nil)
-		select {
-		case <-time.After(reopenPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, reopenPause) {
 			return
 		}
 		if l, err := openLink(a.ip, a.own); err == nil { // the interface may have been made anew

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/pods/probe"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // maxOutput of a command or a body that is read, in bytes.
@@ -29,7 +30,10 @@ func Run(ctx context.Context, handler *corev1.LifecycleHandler, at probe.Target)
 	case handler.HTTPGet != nil:
 		return request(ctx, handler.HTTPGet, at)
 	case handler.Sleep != nil:
-		return sleep(ctx, time.Duration(handler.Sleep.Seconds)*time.Second)
+		if !sleep.For(ctx, time.Duration(handler.Sleep.Seconds)*time.Second) {
+			return fmt.Errorf("the container ended before the pause: %w", ctx.Err())
+		}
+		return nil
 	}
 	return errors.New("the hook does not say what to do")
 }
@@ -58,15 +62,4 @@ func do(r *http.Request) error {
 	defer response.Body.Close()
 	_, _ = io.CopyN(io.Discard, response.Body, maxOutput) // the server has answered, whatever becomes of the rest
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("the container ended before the pause: %w", ctx.Err())
-	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // pidfdWait bounds one wait for a killed process, so that a cancelled context
@@ -117,10 +119,8 @@ func rmdir(ctx context.Context, dir string) error {
 		if !errors.Is(err, unix.EBUSY) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 5*time.Millisecond) {
 			return fmt.Errorf("%w: %w", err, ctx.Err())
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }

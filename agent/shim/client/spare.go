@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // tuning keeps a process that mostly sleeps small: few threads, and no garbage collection but for want of memory. The shim
@@ -102,9 +103,7 @@ func (s *Spares) Run(ctx context.Context) {
 				return
 			}
 		}
-		select {
-		case <-time.After(refillAfter):
-		case <-ctx.Done():
+		if !sleep.For(ctx, refillAfter) {
 			return
 		}
 	}

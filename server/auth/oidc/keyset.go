@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // maxWaiting bounds the requests that wait for one issuer.
@@ -102,18 +104,8 @@ func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
 		}
 		k.latest.Store(next)
 		close(old.replaced)
-		if !sleep(ctx, t.pause, nil) || !sleep(ctx, again-t.pause, k.wanted) {
+		if !sleep.For(ctx, t.pause) || !sleep.OrWake(ctx, again-t.pause, k.wanted) {
 			return
 		}
 	}
-}
-
-// sleep reports whether ctx has outlasted the wait.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	case <-wake:
-	}
-	return ctx.Err() == nil
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/signer"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -66,9 +68,7 @@ func (b *Bucket) do(ctx context.Context, r request, read func(*http.Response) er
 		if attempt == attempts || !errors.As(err, &transient{}) {
 			return fmt.Errorf("%s %s: %w", r.method, b.Address(r.key), err)
 		}
-		select {
-		case <-time.After(pause + rand.N(pause)):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause+rand.N(pause)) {
 			return ctx.Err()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // sealedLog is a log whose entries are sealed, each for its own place: data and checksum, of every type.
@@ -150,9 +151,7 @@ func (s *sealedLog) reseal(ctx context.Context) error {
 			return err
 		}
 		next = after
-		select {
-		case <-time.After(time.Since(begun)):
-		case <-ctx.Done():
+		if !sleep.For(ctx, time.Since(begun)) {
 			return context.Cause(ctx)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	acmez "github.com/mholt/acmez/v3/acme"
 
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
@@ -36,8 +37,10 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 			order, err = a.finalize(ctx, order)
 			finalized = true
 		case slices.Contains([]string{acmez.StatusPending, acmez.StatusReady, acmez.StatusProcessing}, order.Status):
-			if err = sleep(ctx, max(pause, time.Until(a.reply.retryAfter))); err == nil {
+			if sleep.For(ctx, max(pause, time.Until(a.reply.retryAfter))) {
 				order, err = a.getOrder(ctx)
+			} else {
+				err = ctx.Err()
 			}
 			pause = min(2*pause, maxPollInterval)
 		default:
@@ -140,13 +143,4 @@ func (a *attempt) download(ctx context.Context, order acmez.Order) error {
 		a.schedule(pair.Leaf, *info, time.Now())
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

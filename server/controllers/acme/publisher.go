@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/sites/acmestate"
 	"github.com/holt-project/holt/server/sites/sitefeed"
 )
@@ -96,7 +97,7 @@ func (p *publisher) awaitAnyNode(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	for len(p.serving(p.secrets.view())) == 0 {
-		if sleep(ctx, pollInterval) != nil {
+		if !sleep.For(ctx, pollInterval) {
 			return errNoNode
 		}
 	}
@@ -132,7 +133,7 @@ func (p *publisher) awaitNodes(ctx context.Context, revision uint64) error {
 				return nil
 			})
 		}
-		if err := group.Wait(); !asked || err != nil && sleep(ctx, pollInterval) != nil {
+		if err := group.Wait(); !asked || err != nil && !sleep.For(ctx, pollInterval) {
 			return err
 		}
 	}

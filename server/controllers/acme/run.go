@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/sites/acmestate"
 )
@@ -72,7 +73,7 @@ func Run(ctx context.Context, cfg Config) {
 		until, cancel := context.WithDeadline(woken, again)
 		_ = cfg.Store.WaitChange(until, seen, watched...) // the next pass handles every cause
 		cancel()
-		if sleep(ctx, passPause) != nil {
+		if !sleep.For(ctx, passPause) {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -46,10 +47,7 @@ func (a *Agreement) Run(ctx context.Context, ask func(context.Context) Support) 
 			a.support, a.changed = support, make(chan struct{})
 		}
 		a.mu.Unlock()
-		select {
-		case <-time.After(supportInterval):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, supportInterval)
 	}
 }
 

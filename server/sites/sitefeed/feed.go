@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // minPause is the least time between two updates, so that a burst of changes becomes few batches.
@@ -56,10 +57,7 @@ func (f *Feed) Run(ctx context.Context) {
 			close(asked)
 		}
 		if worked {
-			select {
-			case <-time.After(max(minPause, time.Since(began))):
-			case <-ctx.Done():
-			}
+			sleep.For(ctx, max(minPause, time.Since(began)))
 		}
 		asked = f.wait(ctx, v.Revision())
 	}
