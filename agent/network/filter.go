@@ -116,12 +116,3 @@ func (f *filter) intact(c *nftables.Conn) bool {
 	}
 	return !slices.ContainsFunc(f.sets, func(s *set) bool { return !s.intact(c) })
 }
-
-func (f *filter) remove() error {
-	f.inherited.Store(false)
-	return f.commit(func(c *nftables.Conn) error {
-		c.AddTable(table)
-		c.DelTable(table)
-		return nil
-	})
-}

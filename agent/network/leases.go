@@ -137,12 +137,3 @@ func (l *leases) save() error {
 	}
 	return nil
 }
-
-// destroy forgets all addresses.
-func (l *leases) destroy() error {
-	l.state = leaseFile{Pods: map[string]netip.Addr{}}
-	if err := os.Remove(l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("network: remove the record of addresses: %w", err)
-	}
-	return nil
-}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
 // Network is a node's part of the pod network. Make it with Setup.
@@ -133,24 +132,4 @@ func (n *Network) Close() {
 	defer n.mu.Unlock()
 	n.peering.encryption.close()
 	n.node.close()
-}
-
-// Teardown removes all that this package made: pod links, the overlay, routes, rules, the nftables table and
-// the record of addresses. Forwarding stays on, because others may have come to rely on it.
-func (n *Network) Teardown() error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	err := errors.Join(
-		n.links.removeAllBut(nil), n.overlay.remove(), n.peering.encryption.remove(),
-		removeRoutes(n.node), removeRules(n.node), n.filter.remove())
-	for _, f := range n.firewalls {
-		err = errors.Join(err, n.node.enter(func() error { return firewall.Remove(f.traffic.Name) }))
-	}
-	if err != nil {
-		return fmt.Errorf("network: tear down: %w", err)
-	}
-	for _, l := range n.leases {
-		err = errors.Join(err, l.destroy())
-	}
-	return err
 }

@@ -97,15 +97,6 @@ func ensureRulesOf(n *node, family int) (changed bool, err error) {
 	return changed, deleteOurRules(n, have)
 }
 
-func removeRules(n *node) error {
-	var errs []error
-	for _, family := range n.families() {
-		have, err := listRules(n, family)
-		errs = append(errs, err, deleteOurRules(n, have))
-	}
-	return errors.Join(errs...)
-}
-
 func deleteOurRules(n *node, rules []netlink.Rule) error {
 	for _, r := range rules {
 		if !isOurRule(r) {

@@ -32,7 +32,7 @@ var routingGroups = map[int][]int{
 }
 
 // Run keeps the node's network working until ctx ends. It restores what other programs remove, opens other firewalls
-// and probes the peers. It fails only at its start, and must have returned before Close or Teardown.
+// and probes the peers. It fails only at its start, and must have returned before Close.
 func (n *Network) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()

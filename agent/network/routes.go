@@ -118,14 +118,6 @@ func (rs routes) reconcile(kind func(netlink.Route) bool, wanted []netlink.Route
 	return changed, errors.Join(errs...)
 }
 
-func removeRoutes(n *node) error {
-	rs, err := listRoutes(n)
-	if err == nil {
-		_, err = rs.reconcile(func(netlink.Route) bool { return true }, nil)
-	}
-	return err
-}
-
 // checkTableIsFree fails if another program uses localTable, whose default route would be replaced.
 func checkTableIsFree(n *node) error {
 	list, err := dumpRoutes(n, &netlink.Route{Table: localTable}, netlink.RT_FILTER_TABLE)

@@ -11,8 +11,8 @@ import (
 
 const nameColumn = "Name"
 
-// TableColumns are the columns of the table that kubectl prints: the name first, unless the kind has it elsewhere, and
-// then the kind's own.
+// TableColumns returns the columns that kubectl prints: the name, unless the kind has its own Name column, and then the kind's
+// columns. A kind without a Row function shows name and age.
 func (k *Kind) TableColumns() []metav1.TableColumnDefinition {
 	if k.namesItself() {
 		return k.Columns
@@ -24,14 +24,14 @@ func (k *Kind) TableColumns() []metav1.TableColumnDefinition {
 	return append([]metav1.TableColumnDefinition{namedColumn()}, columns...)
 }
 
-// namedColumn is the name's, for tables that say more than the name in it, and for those that need not say it.
+// namedColumn returns the Name column. A kind lists it among its Columns if its Row fills that cell itself.
 func namedColumn() metav1.TableColumnDefinition {
 	return metav1.TableColumnDefinition{
 		Name: nameColumn, Type: "string", Format: "name", Description: metav1.ObjectMeta{}.SwaggerDoc()["name"],
 	}
 }
 
-// nameCell is the name of an object that may be the default among its kind.
+// nameCell returns the object's name, with a mark if the object is the default of its kind.
 func nameCell(obj fsm.Value, isDefault bool) string {
 	if isDefault {
 		return obj.GetName() + " (default)"
