@@ -7,14 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"slices"
-	"time"
-)
 
-const (
-	maxTries       = 8  // endpoints that one request fails to connect to
-	defaultRetries = 2  // of an idempotent request that got no answer
-	maxRetries     = 10 // whatever a rule asks for
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 var (
@@ -38,40 +32,41 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 		}
 	}
 	var tried []*endpoint
-	for retries := 0; ; {
+	state := retryState{policy: o.retry, idempotent: o.idempotent()}
+	for {
 		answer, err := e.attempt(ctx, b, o)
-		if err == nil && (o.retry == nil || answer.StatusCode == http.StatusLoopDetected || !slices.Contains(o.retry.Codes, answer.StatusCode)) ||
-			ctx.Err() != nil || o.body.broken() || !o.body.replayable() {
+		state.err, state.status = err, 0
+		if err == nil {
+			state.status = answer.StatusCode
+		}
+		state.repeatable = ctx.Err() == nil && !o.body.broken() && o.body.replayable()
+		if state.final() { // before pick, which takes a turn of the round robin
 			return answer, e, err
 		}
 		tried = append(tried, e)
 		next := s.pick(b, tried)
-		if _, unsent := errors.AsType[connectError](err); unsent && next != nil && len(tried) < maxTries {
-			e = next
-			continue
-		}
-		var allowed int
-		var backoff time.Duration
-		if o.retry != nil {
-			allowed, backoff = min(o.retry.Attempts, maxRetries), o.retry.Backoff
+		state.failures, state.untried = len(tried), next != nil
+
+		switch verdict, backoff := state.decide(); verdict {
+		case stopTrying:
+			return answer, e, err
+		case failOver: // at once, and without counting a retry
+		case retryAfter:
 			if next == nil {
 				next = s.pick(b, nil)
 			}
-		} else if o.idempotent() && (!isTimeout(err) || isDeadHost(err)) {
-			allowed = defaultRetries
+			if next == nil {
+				return answer, e, err
+			}
+			if answer != nil {
+				answer.Body.Close()
+			}
+			if !sleep.For(ctx, backoff) {
+				return nil, e, ctx.Err()
+			}
+			state.retries++
 		}
-		if retries++; retries > allowed || next == nil {
-			return answer, e, err
-		}
-		if answer != nil {
-			answer.Body.Close()
-		}
-		select {
-		case <-time.After(backoff):
-			e = next
-		case <-ctx.Done():
-			return nil, e, ctx.Err()
-		}
+		e = next
 	}
 }
 
