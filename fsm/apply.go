@@ -8,9 +8,9 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// Apply carries out the command in data, which stands at index in the log, and returns one Result for each op, or for
-// what else the command is.
-// An error means that the entry cannot be read: the log is corrupt, and the process must end.
+// Apply carries out the command in data, which is the log entry at index. It returns one Result for each op, or a single
+// Result for a command of a restore. An error means that the entry cannot be read: the log is corrupt, and the process must
+// end.
 func (s *Store) Apply(index uint64, data []byte) ([]Result, error) {
 	if restores(data) {
 		return s.applyRestore(index, data)
@@ -109,7 +109,7 @@ func changed(old, o *Object) *Event {
 	return &Event{Type: Modified, Object: o, Prev: old}
 }
 
-// precondition reports whether the op cannot be carried out on what is there.
+// precondition returns the failed Result and true if the op cannot be applied to the stored object.
 func precondition(op Op, old *Object, exists bool) (Result, bool) {
 	switch {
 	case op.Verb == Void && op.Request.ID != (RequestID{}):

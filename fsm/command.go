@@ -7,7 +7,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// Verb is what an Op does.
+// Verb is the operation of an Op.
 type Verb uint8
 
 // The verbs. Their numbers are in the log and in no case change.
@@ -35,8 +35,8 @@ type Op struct {
 	Raw []byte `cbor:"7,keyasint,omitempty"`
 	// Request, unless its ID is zero, is the request that the op carries out: it is applied once at most.
 	Request Request `cbor:"8,keyasint,omitzero"`
-	// IfTerm, unless zero, is the leader's term in which the op was decided on: the log refuses it in any other. It is
-	// no part of what the log keeps.
+	// IfTerm, unless zero, is the term in which the leader decided on the op. The op is refused in any other term. The field
+	// is not stored in the log.
 	IfTerm uint64 `cbor:"-"`
 }
 
@@ -79,8 +79,8 @@ func (c Command) Encode() ([]byte, error) {
 	return append([]byte{commandVersion}, data...), nil
 }
 
-// DecodeCommand is the inverse of Encode, and reads what older versions have encoded. It refuses unknown versions,
-// unknown or repeated fields, and trailing bytes.
+// DecodeCommand is the inverse of Encode, and also reads the commands of older versions. It refuses unknown versions, unknown
+// or repeated fields, and trailing bytes.
 func DecodeCommand(data []byte) (Command, error) {
 	var c Command
 	if len(data) == 0 || data[0] < commandWithoutRequests || data[0] > commandVersion {
@@ -97,7 +97,7 @@ func DecodeCommand(data []byte) (Command, error) {
 	return c, nil
 }
 
-// What an op fails with, as it stands in Result.Err.
+// The errors of an op, in Result.Err.
 var (
 	ErrExists          = errors.New("object exists already")
 	ErrNotFound        = errors.New("object not found")
@@ -105,7 +105,7 @@ var (
 	ErrUnknownResource = errors.New("resource is not registered")
 	ErrUndecodable     = errors.New("object cannot be decoded")
 	ErrBadName         = errors.New("object has no possible name")
-	// ErrFull says that the state has no room for what the op would add.
+	// ErrFull means that the op would grow the state beyond its size limit.
 	ErrFull = errors.New("the cluster's state is as large as it may be: delete what is not needed")
 	// ErrVoid says that the op's request was given up before.
 	ErrVoid = errors.New("the request was given up")
@@ -113,7 +113,7 @@ var (
 	ErrForgotten = errors.New("the request is too old to tell whether it was applied")
 )
 
-// Result tells what became of one op.
+// Result is the result of applying one op.
 type Result struct {
 	// Object is the stored object, or the deleted one with the deletion's revision; after a failed
 	// precondition the object that stood in the way, if there is one. If Earlier is set, it is the object at

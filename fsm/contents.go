@@ -5,21 +5,21 @@ import (
 	"io"
 )
 
-// Contents is what a snapshot holds.
+// Contents summarizes a snapshot.
 type Contents struct {
 	Revision uint64 `json:"revision"`
 	// Index is the position in the log up to which the state had applied.
 	Index   uint64 `json:"index"`
 	Objects int    `json:"objects"`
 	Digest  string `json:"digest"`
-	// Usage is what each resource takes.
+	// Usage has the number and size of the objects, by resource.
 	Usage map[string]Usage `json:"usage"`
 }
 
-// Usage is what the objects of one resource take.
+// Usage is the number and size of one resource's objects.
 type Usage struct {
 	Objects int `json:"objects"`
-	// Bytes are those of the encoded objects, not compressed.
+	// Bytes is the size of the encoded objects, before compression.
 	Bytes int64 `json:"bytes"`
 }
 

@@ -26,7 +26,7 @@ type encoding struct {
 	slot int         // the place in the cache's ring; guarded by the cache's mu
 }
 
-// of returns what encode makes of v. Who finds it made takes no lock.
+// of returns encode(v), from the cache if possible. A cache hit takes no lock.
 func (c *encoded) of(v Value, encode func(Value) ([]byte, error)) ([]byte, error) {
 	if c.cache == nil {
 		return encode(v)
@@ -48,13 +48,13 @@ func (c *encoded) of(v Value, encode func(Value) ([]byte, error)) ([]byte, error
 	return e.data, e.err
 }
 
-// encodingOverhead is what an encoding takes beyond its bytes.
+// encodingOverhead is the memory of a cache entry besides its data, in bytes.
 const encodingOverhead = 128
 
 func (e *encoding) size() int64 { return encodingOverhead + int64(cap(e.data)) }
 
-// encodingCache bounds the bytes of all encodings together. It is a clock: the hand passes over what was used since it
-// last came by, and drops the rest.
+// encodingCache bounds the total size of all encodings. It uses the clock algorithm: the hand skips entries that were used
+// since its last pass, and drops the others.
 type encodingCache struct {
 	max int64
 
@@ -95,7 +95,7 @@ func (c *encodingCache) drop(e *encoding) {
 	e.owner.kept.Store(nil)
 }
 
-// forget drops the encoding of an object that the store no longer shows to anybody who comes now.
+// forget drops the encoding of an object that new readers can no longer get from the store.
 func (c *encodingCache) forget(o *Object) {
 	e := o.encoded.kept.Load()
 	if e == nil || o.encoded.cache != c { // a fork shares objects whose encodings are in its origin's cache

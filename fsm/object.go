@@ -29,7 +29,7 @@ func (k Key) String() string {
 // Object is one object at one revision. It is immutable and shared: neither Raw nor Value may be changed.
 type Object struct {
 	Key
-	// Revision is the number of the change that made this object what it is.
+	// Revision is the number of the object's last change.
 	Revision uint64
 	// Raw is the encoding that the command carried. It holds no resource version.
 	Raw []byte
@@ -39,15 +39,15 @@ type Object struct {
 	encoded encoded
 }
 
-// What an object takes in memory beyond its bytes and their decoded form, and how many times its bytes those two
-// take together: measured on pods of 1.5 KB, which take 6.5 KB. The footprint is also what bounds the state, so these
-// numbers are in no case changed without a version of the command's format.
+// An object's estimated memory is objectOverhead plus footprintFactor times its encoded size. The factor was measured on pods
+// of 1.5 KB, which take 6.5 KB. The estimate also decides when the state is full, so changing these numbers needs a new
+// version of the command format.
 const (
 	objectOverhead  = 1024
 	footprintFactor = 4
 )
 
-// footprint is about what the object takes in memory without its encodings, in bytes; 0 for none.
+// footprint estimates the object's memory in bytes, without its cached encodings. It is 0 for nil.
 func (o *Object) footprint() int64 {
 	if o == nil {
 		return 0
@@ -55,9 +55,9 @@ func (o *Object) footprint() int64 {
 	return objectOverhead + footprintFactor*int64(len(o.Raw))
 }
 
-// Encoded returns what encode makes of the object; every call must pass the same function. It is called once for each
-// revision while the store caches the bytes. A full cache drops the encodings without a recent use.
-// The bytes serve every get, list and watch and must not be changed.
+// Encoded returns the result of encode for the object; every call must pass the same function. encode is called once for each
+// revision while the store caches the bytes. A full cache drops the encodings without a recent use. The bytes serve every get,
+// list and watch and must not be changed.
 func (o *Object) Encoded(encode func(Value) ([]byte, error)) ([]byte, error) {
 	return o.encoded.of(o.Value, encode)
 }

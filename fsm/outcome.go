@@ -25,32 +25,32 @@ func (id *RequestID) UnmarshalCBOR(data []byte) error {
 	return nil
 }
 
-// Request is what an op tells about the request that it carries out.
+// Request identifies the client's request that an op carries out.
 type Request struct {
 	ID RequestID `cbor:"1,keyasint"`
-	// Since is a position in the log, from before the request was first proposed. An op whose request may be one of
-	// those that were forgotten since fails with ErrForgotten.
+	// Since is a log index from before the request was first proposed. If outcomes after this index have been forgotten, the
+	// request may be a duplicate, and the op fails with ErrForgotten.
 	Since uint64 `cbor:"2,keyasint,omitempty"`
 }
 
-// Outcome is what a request that was applied has done.
+// Outcome records the effect of an applied request.
 type Outcome struct {
 	ID   RequestID
 	Verb Verb
-	// Key and Revision are those of the object after the change. Void has none.
+	// Key and Revision identify the object after the change. They are zero for Void.
 	Key
 	Revision uint64
 	// Index is the position in the log of the entry that carried the op.
 	Index uint64
 }
 
-// outcomes are those of the last requests, as one immutable version of the state knows them.
+// outcomes holds the outcomes of the latest requests, for one immutable version of the state.
 type outcomes struct {
 	recent    []Outcome // in order of Index; append-only storage that versions share
 	forgotten uint64    // Index of the newest that is no longer in recent
 }
 
-// add returns the version with more after the present ones, and those that had to go for them.
+// add returns a new version with more appended, and the oldest outcomes that it dropped to stay within MaxOutcomes.
 func (o outcomes) add(more []Outcome) (next outcomes, gone []Outcome) {
 	next = o
 	next.recent = append(next.recent, more...)
@@ -66,7 +66,7 @@ func (c *checksum) toggleOutcome(o Outcome) {
 	c.toggle([]byte("outcome\x00"), o.ID[:], []byte{byte(o.Verb)}, numbers, objectKey(o.Key))
 }
 
-// earlier reports whether the op's request is decided already, and what its result is.
+// earlier returns the op's result and true if its request was decided before, or may have been forgotten.
 func (t *txn) earlier(op Op) (Result, bool) {
 	id := op.Request.ID
 	if id == (RequestID{}) {
@@ -89,8 +89,7 @@ func (t *txn) earlier(op Op) (Result, bool) {
 	return Result{}, false
 }
 
-// record remembers what the op has done. A failed op is not remembered: it has changed nothing, so that to carry its
-// request out again is to carry it out.
+// record remembers the op's outcome. A failed op changed nothing and is not remembered, so its request can be tried again.
 func (t *txn) record(op Op, r Result) {
 	if op.Request.ID == (RequestID{}) || r.Err != nil {
 		return
@@ -110,8 +109,8 @@ func (t *txn) remember(o Outcome) {
 	t.recorded = append(t.recorded, o)
 }
 
-// Outcome tells what a request has done, if it was applied and is remembered. It looks at all that are, so it is for
-// the rare request that comes again; the Result of an op with its ID shows the object, too.
+// Outcome returns the outcome of a request that was applied and is still remembered. It scans all outcomes, so use it only for
+// the rare repeated request. The Result of an op with the request's ID also has the object.
 func (v View) Outcome(id RequestID) (Outcome, bool) {
 	for _, o := range slices.Backward(v.s.outcomes.recent) {
 		if o.ID == id {

@@ -49,10 +49,10 @@ func (s *Store) since(resource string, revision uint64) (*state, []Event, error)
 	return s.state.Load(), later, err
 }
 
-// Revision is the one that was asked for.
+// Revision returns the revision that the caller asked for.
 func (p Past) Revision() uint64 { return p.revision }
 
-// Get returns one object. Those of other resources are not there.
+// Get returns one object. It finds no objects of other resources.
 func (p Past) Get(k Key) (*Object, bool) {
 	if k.Resource != p.resource {
 		return nil, false

@@ -22,9 +22,9 @@ func (s *Schema) ordinaryLimit() int64 {
 	return limit
 }
 
-// Refuses returns ErrFull, by position, for each op that would take the reserve without being essential. The map is nil
-// if no op is refused. The leader asks before it proposes the ops, so all servers apply the same log, whatever their
-// version. The reserve is larger than what can be under way to the log.
+// Refuses returns ErrFull, by position, for each op that would take the reserve without being essential. The map is nil if no
+// op is refused. The leader asks before it proposes the ops, so all servers apply the same log, whatever their version. The
+// reserve is larger than all proposals that can be in flight.
 func Refuses(s *Store, ops []Op) (refused map[int]error) {
 	now, limit := s.state.Load(), s.schema.ordinaryLimit()
 	size := now.size

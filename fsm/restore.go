@@ -27,10 +27,10 @@ type Encoder interface {
 type Stage struct {
 	// ID names the restore that the piece belongs to.
 	ID string `cbor:"1,keyasint"`
-	// Offset is the size of all pieces before, in bytes of Data or in objects. The piece at 0 drops whatever was staged.
+	// Offset is the size of all earlier pieces, in bytes of Data or in objects. The piece at 0 drops any staged snapshot.
 	Offset uint64 `cbor:"2,keyasint"`
 	Data   []byte `cbor:"3,keyasint,omitempty"`
-	// Drop gives the restore up: what was staged for it goes, and the rest of the command means nothing.
+	// Drop cancels the restore and discards its staged pieces. The rest of the command is ignored.
 	Drop bool `cbor:"4,keyasint,omitempty"`
 	// Objects come from SplitSnapshot. Their revisions begin RevisionJump above the state's and above Revision, which is
 	// the snapshot's.
@@ -41,15 +41,15 @@ type Stage struct {
 // Encode returns the command's bytes for the log.
 func (c Stage) Encode() ([]byte, error) { return encodeCommand(commandStage, c) }
 
-// Replace is a command: it replaces all objects, except those that Keep selects, with those of the snapshot that was
-// staged, at once. Every restored object gets a revision of its own, above all that the state or the snapshot knew, so
-// nothing that a client has cached passes for it; all watches are cut. A snapshot that is damaged, or that holds what
-// this binary cannot decode, changes nothing. What was staged is dropped either way.
+// Replace is a command that atomically replaces all objects with the staged snapshot's, except for the objects that Keep
+// selects. Every restored object gets a new revision above all revisions of the state and the snapshot, so no client's cached
+// copy looks current. All watches end. A snapshot that is damaged, or that this binary cannot decode, changes nothing. The
+// staged snapshot is dropped either way.
 type Replace struct {
 	ID string `cbor:"1,keyasint"`
-	// Size is that of all pieces, in the unit of Stage.Offset.
+	// Size is the total size of all pieces, in the unit of Stage.Offset.
 	Size uint64 `cbor:"2,keyasint"`
-	// Keep selects objects that stay as they are now; those in the snapshot are left out.
+	// Keep selects objects that stay unchanged. The snapshot's objects that it selects are skipped.
 	Keep []Selection `cbor:"3,keyasint,omitempty"`
 }
 
@@ -61,7 +61,7 @@ type Selection struct {
 	Resource  string `cbor:"1,keyasint"`
 	Namespace string `cbor:"2,keyasint,omitempty"`
 	Name      string `cbor:"3,keyasint"`
-	// Prefix selects all whose names begin with Name, instead of the one that has it.
+	// Prefix makes Name match as a prefix instead of exactly.
 	Prefix bool `cbor:"4,keyasint,omitempty"`
 }
 
@@ -81,11 +81,11 @@ func (c Replace) keeps(k Key) bool {
 	return false
 }
 
-// Replaced tells what a Replace has done.
+// Replaced is the result of a Replace.
 type Replaced struct {
-	// Before is the revision that the state had, Snapshot that of the snapshot, and After the state's now.
+	// Before and After are the state's revisions before and after the Replace. Snapshot is the snapshot's revision.
 	Before, Snapshot, After uint64
-	// Objects counts what came from the snapshot, Kept what stayed.
+	// Objects counts the restored objects, and Kept the objects that Keep selected.
 	Objects, Kept int
 }
 
@@ -159,7 +159,7 @@ func (s *Store) replace(index uint64, c Replace) Result {
 	}
 	same := *now
 	same.index = index
-	if !errors.Is(err, ErrNotStaged) { // it is somebody else's
+	if !errors.Is(err, ErrNotStaged) { // with ErrNotStaged, any staged pieces belong to another restore
 		same.staged = nil
 	}
 	s.publish(&same, nil, nil, nil)
@@ -195,20 +195,20 @@ func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced
 		}
 		t.revision++
 		done.Objects++
-		// Nobody else has seen the object yet.
+		// No reader has seen the object yet, so it may be changed.
 		o.Revision = t.revision
 		o.Value.SetResourceVersion(strconv.FormatUint(t.revision, 10))
 		t.put(nil, o)
 	}
 	if done.Objects == 0 {
-		t.revision++ // what went is a change too
+		t.revision++ // removing the objects is a change too
 	}
 	done.After = t.revision
 	next, _ := t.commit()
 	return next, done, nil
 }
 
-// Staged returns the ID of the restore whose snapshot is staged; empty if there is none.
+// Staged returns the ID of the restore whose snapshot is staged, or "".
 func (v View) Staged() string {
 	if v.s.staged == nil {
 		return ""
@@ -216,7 +216,7 @@ func (v View) Staged() string {
 	return v.s.staged.id
 }
 
-// Unstaged returns the view without a snapshot that is staged in it: what a backup holds.
+// Unstaged returns the view without its staged snapshot. A backup stores this view.
 func (v View) Unstaged() View {
 	bare := *v.s
 	bare.staged = nil

@@ -15,7 +15,7 @@ type Resource struct {
 	Indexes map[string]IndexFunc
 }
 
-// Schema is what the store knows about kinds. It is read-only once a Store uses it.
+// Schema tells the store how to decode and index each resource. It is read-only once a Store uses it.
 type Schema struct {
 	resources map[string]Resource
 	shared    map[string]IndexFunc
@@ -39,9 +39,8 @@ func NewSchema(shared map[string]IndexFunc, resources ...Resource) *Schema {
 	return s
 }
 
-// Bounded returns the schema with another bound on the memory that the objects of a state take, in bytes. Like the
-// decoders the bound decides what Apply does, so it must be the same on every server: a constant of the build, and
-// never a setting.
+// Bounded returns a copy of the schema with another limit on the memory of all objects, in bytes. Like the decoders, the limit
+// affects the results of Apply. So it must be the same on every server: a constant of the build, and never a setting.
 func (s *Schema) Bounded(bytes int64) *Schema {
 	bounded := *s
 	bounded.maxState = bytes

@@ -23,16 +23,16 @@ const (
 const (
 	// maxWindow is the encoder's default.
 	maxWindow = 8 << 20
-	// maxItem is well above what one entry of the log can hold, and so an object.
+	// maxItem is well above the largest log entry, and so above the largest object.
 	maxItem = 8 << 20
 )
 
 // ErrBadSnapshot says that a snapshot is damaged, cut short or of an unknown version.
 var ErrBadSnapshot = errors.New("the snapshot is damaged or of an unknown version")
 
-// A snapshot is the magic, then a zstd stream of CBOR items: a header, its counts of objects in order of their keys
-// and of outcomes in order of the log, a trailer. The trailer's digest is that of the whole state, so nothing that was
-// damaged on the way is ever restored.
+// A snapshot is the magic, followed by a zstd stream of CBOR items: a header, the objects in key order, the outcomes in log
+// order, and a trailer. The header has the counts. The trailer has the digest of the whole state, so a damaged snapshot is
+// never restored.
 type (
 	snapshotHeader struct {
 		Revision  uint64 `cbor:"1,keyasint"`
@@ -150,8 +150,8 @@ func (s *Store) readSnapshot(r io.Reader) (*state, error) {
 	})
 }
 
-// scanSnapshot reads a snapshot. load reads what the header counts, and returns the state that it makes, of which only
-// the digest is used here.
+// scanSnapshot reads a snapshot and verifies its digest. load reads the objects and outcomes that the header announces, and
+// returns their state. scanSnapshot uses only the digest of that state.
 func scanSnapshot(r io.Reader, load func(*itemReader, snapshotHeader) (*state, error)) (*state, error) {
 	magic := make([]byte, len(snapshotMagic)+1)
 	if _, err := io.ReadFull(r, magic); err != nil {
@@ -241,7 +241,7 @@ func (t *txn) loadRecord(rec snapshotRecord) error {
 	return nil
 }
 
-// itemReader reads the items of a snapshot, and bounds what each may take.
+// itemReader reads the items of a snapshot, and bounds the size of each.
 type itemReader struct {
 	from *io.LimitedReader
 	dec  *cbor.Decoder

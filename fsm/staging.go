@@ -13,11 +13,11 @@ import (
 const (
 	// MaxStaged bounds the whole of it, as it is compressed: every server keeps it in memory.
 	MaxStaged = 256 << 20
-	// MaxPiece bounds what one Stage carries.
+	// MaxPiece bounds the size of one Stage's piece.
 	MaxPiece = 1 << 20
 )
 
-// What a Stage or a Replace fails with, as it stands in Result.Err.
+// The errors of a Stage or a Replace, in Result.Err.
 var (
 	// ErrNotStaged says that the pieces before this one are not there: another restore has begun, or this one was
 	// dropped.
@@ -76,7 +76,7 @@ func (s *staging) reader() io.Reader {
 	return io.MultiReader(readers...)
 }
 
-// cover makes the digest's checksum cover what is staged.
+// cover adds the checksum of the staged pieces to sum.
 func (s *staging) cover(sum *checksum) {
 	if s == nil {
 		return

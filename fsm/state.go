@@ -20,7 +20,7 @@ type state struct {
 	size     int64  // the footprints of all objects
 	outcomes outcomes
 	sum      checksum
-	staged   *staging // nil if there is none
+	staged   *staging // nil unless a restore is being staged
 }
 
 func emptyState() *state {

@@ -3,20 +3,20 @@ package fsm
 // Stats says how much a store holds at one moment.
 type Stats struct {
 	Revision, Index uint64
-	// Objects is their number, ObjectBytes an estimate of what they take.
+	// Objects is the number of objects, and ObjectBytes their estimated memory.
 	Objects     int
 	ObjectBytes int64
 	// LimitBytes bounds ObjectBytes for ordinary writes.
 	LimitBytes int64
-	// Events are those kept for watchers, EventBytes what only they keep in memory.
+	// Events is the number of events kept for watchers. EventBytes is the memory that only these events keep alive.
 	Events     int
 	EventBytes int64
-	// Encodings are the cached ones, EncodingBytes what they take.
+	// Encodings is the number of cached encodings, and EncodingBytes their memory.
 	Encodings     int
 	EncodingBytes int64
 }
 
-// Stats counts what the store holds. It takes the store's locks for as long as it takes to read a few numbers.
+// Stats returns the store's counts and sizes. It holds the store's locks only to read a few numbers.
 func (s *Store) Stats() Stats {
 	v := s.state.Load()
 	st := Stats{Revision: v.revision, Index: v.index, Objects: v.objects.Len(), ObjectBytes: v.size, LimitBytes: s.schema.ordinaryLimit()}

@@ -25,14 +25,14 @@ type Store struct {
 
 	mu      sync.Mutex
 	logs    map[string]*eventLog // by resource; guarded by mu
-	kept    int64                // what the events in logs take, in bytes; guarded by mu
+	kept    int64                // the memory of the events in logs, in bytes; guarded by mu
 	floor   uint64               // events up to this revision were never in logs; guarded by mu
 	changed chan struct{}        // closed and replaced at each publication; guarded by mu
 
 	known map[RequestID]Outcome // the outcomes of state; only of the consensus loop
 }
 
-// Option bounds what a store keeps for speed. It changes nothing in what the store means, so servers may differ.
+// Option bounds a cache of the store. It does not affect the replicated state, so servers may use different options.
 type Option func(*Store)
 
 // EventBytes bounds the memory that the events of all resources take together; the default is DefaultEventBytes. The
@@ -99,7 +99,7 @@ func (s *Store) bound() {
 	}
 }
 
-// discard lets go of what only these events, which no watcher can get any more, have kept. The caller holds mu.
+// discard releases the memory and cached encodings of events that no watcher can get any more. The caller holds mu.
 func (s *Store) discard(events []Event) {
 	for _, e := range events {
 		s.kept -= e.keeps()

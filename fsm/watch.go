@@ -28,11 +28,11 @@ type Event struct {
 // ErrCompacted says that events a watcher has not seen are gone: it must list again.
 var ErrCompacted = errors.New("the requested history is no longer available")
 
-// eventOverhead is what an event takes itself.
+// eventOverhead is the memory of an event without its objects, in bytes.
 const eventOverhead = 64
 
-// keeps is what the event keeps in memory, in bytes: the object before the change. That after the change is in the
-// state or is the one before a later event, unless it was deleted.
+// keeps returns the bytes that only this event keeps alive, which includes the object before the change. The object after the
+// change counts only if it was deleted. Otherwise the state or a later event holds it.
 func (e Event) keeps() int64 {
 	n := eventOverhead + e.Prev.footprint()
 	if e.Type == Deleted {
@@ -45,7 +45,7 @@ func (e Event) keeps() int64 {
 type eventLog struct {
 	cap     int
 	events  []Event
-	bytes   int64  // what events keep
+	bytes   int64  // the sum of the events' keeps
 	evicted uint64 // revision of the newest event that is gone
 }
 
@@ -135,8 +135,8 @@ func (w *Watch) Poll() ([]Event, error) {
 // Revision is the revision up to which everything was returned by Next: a bookmark.
 func (w *Watch) Revision() uint64 { return w.at }
 
-// poll takes what is there. State and log change together under mu, so everything up to the state's revision has
-// been seen afterwards: a quiet resource's watcher keeps up with a busy cluster.
+// poll returns the pending events without blocking. State and log change together under mu, so the watch can then advance to
+// the state's revision. This keeps the watcher of a quiet resource from falling behind in a busy cluster.
 func (w *Watch) poll() ([]Event, <-chan struct{}, error) {
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()

@@ -21,11 +21,11 @@ import (
 
 const (
 	reason = "Evicted"
-	// lookInterval is how often the node's signals are read, limitInterval how often what pods have on the disk.
+	// lookInterval is how often the node's signals are read. limitInterval is how often the pods' disk usage is measured.
 	lookInterval, limitInterval = time.Second, 10 * time.Second
 	// hardGrace is how long a pod has to end when the node cannot wait.
 	hardGrace = time.Second
-	// endWait bounds the wait for a pod's end, fruitless the pause after nothing could be got back.
+	// endWait bounds the wait for a pod's end. fruitless is the pause after a check that could neither reclaim nor evict.
 	endWait, fruitless = 30 * time.Second, 10 * time.Second
 )
 
@@ -37,25 +37,25 @@ type Meter interface {
 	Look() *nodestats.Summary
 }
 
-// Pods are those that run on the node.
+// Pods controls the pods that run on the node.
 type Pods interface {
 	// End ends a pod; the channel is closed when it has ended.
 	End(uid types.UID, why status.Failure, grace time.Duration) <-chan struct{}
-	// Reclaim frees what is kept of those that are over.
+	// Reclaim frees the disk space of finished pods.
 	Reclaim(ctx context.Context) error
-	// MemoryAvailable is what is left below the memory limit of all pods together.
+	// MemoryAvailable returns the bytes that are left below the memory limit of all pods together.
 	MemoryAvailable() (bytes int64, ok bool)
 }
 
-// Parts are what a Manager works with. PruneImages may be nil.
+// Parts are the inputs of a Manager. PruneImages may be nil.
 type Parts struct {
 	Meter Meter
 	Pods  Pods
 	// List gives the pods that are bound to the node.
 	List func() []*corev1.Pod
-	// PruneImages removes images that nothing runs of.
+	// PruneImages removes the images that no container uses.
 	PruneImages func(ctx context.Context) error
-	// Event tells something about the Node.
+	// Event records an Event about the Node.
 	Event func(kind, reason, message string)
 	// Changed is called when Conditions has changed.
 	Changed func()
@@ -67,7 +67,7 @@ type Manager struct {
 	parts    Parts
 	log      *slog.Logger
 	pressure *pressure
-	told     corev1.ResourceName // what the last event was about; belongs to Run
+	told     corev1.ResourceName // the resource of the last Event; belongs to Run
 	limits   time.Time           // when the pods' own limits were looked at last; belongs to Run
 
 	mu         sync.Mutex
@@ -90,8 +90,8 @@ func (m *Manager) Conditions() []corev1.NodeConditionType {
 	return m.conditions
 }
 
-// Admit says why the node takes no such pod now, or nothing. Under pressure of memory alone it takes those that have said
-// what they need, and those that tolerate it.
+// Admit returns why the node rejects a new pod, or empty strings. Critical pods are always admitted. Under memory pressure
+// alone, only BestEffort pods without a toleration are rejected.
 func (m *Manager) Admit(pod *corev1.Pod) (why, message string) {
 	now := m.Conditions()
 	if len(now) == 0 || oci.Critical(pod) {
@@ -115,7 +115,7 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// look does what has to be done now, and says when to look again.
+// look checks the limits and thresholds once, reclaims or evicts if needed, and returns the time until the next check.
 func (m *Manager) look(ctx context.Context) time.Duration {
 	if now := time.Now(); now.Sub(m.limits) >= limitInterval {
 		m.limits = now
@@ -153,7 +153,7 @@ func (m *Manager) signals(n nodestats.Node) map[Signal]observation {
 	return out
 }
 
-// observe takes over the node's signals.
+// observe measures the node's signals, updates the conditions, and returns the thresholds that need action.
 func (m *Manager) observe() []Threshold {
 	now := time.Now()
 	starved := m.pressure.look(m.signals(m.parts.Meter.Node()), now)
@@ -168,7 +168,8 @@ func (m *Manager) observe() []Threshold {
 	return starved
 }
 
-// reclaim frees what no pod needs, and tells whether that was enough.
+// reclaim removes unused images and the data of finished pods, if the signal is about a disk. It reports whether all
+// thresholds are cleared afterwards.
 func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 	if kinds[signal].condition != corev1.NodeDiskPressure {
 		return false
@@ -186,7 +187,7 @@ func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 	return !slices.ContainsFunc(m.pressure.thresholds, func(t Threshold) bool { return met(t, observed, true) })
 }
 
-// evict ends the pod whose turn it is, and tells whether there was one.
+// evict ends the first pod of Rank, and reports whether it found a pod.
 func (m *Manager) evict(ctx context.Context, t Threshold) bool {
 	summary := m.parts.Meter.Look()
 	usage := byUID(summary)
@@ -205,7 +206,7 @@ func (m *Manager) evict(ctx context.Context, t Threshold) bool {
 	return true
 }
 
-// endGreedy ends the pods that have more on the disk than they may, and tells whether there were any.
+// endGreedy ends the pods that exceed their own disk limits, and reports whether it found any.
 func (m *Manager) endGreedy(ctx context.Context) bool {
 	if !slices.ContainsFunc(m.parts.List(), bounded) {
 		return false // so nothing has to be measured
@@ -221,7 +222,7 @@ func (m *Manager) endGreedy(ctx context.Context) bool {
 	return any
 }
 
-// active are the pods that run something.
+// active returns the pods that were measured and have not ended.
 func (m *Manager) active(usage map[types.UID]nodestats.Pod) []*corev1.Pod {
 	return slices.DeleteFunc(slices.Clone(m.parts.List()), func(pod *corev1.Pod) bool {
 		_, measured := usage[pod.UID]

@@ -9,10 +9,10 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
-// observation is how much of something there is.
+// observation is the available amount and the capacity of one signal.
 type observation struct{ available, capacity int64 }
 
-// observe reads the signals off a measurement. What was not measured is left out.
+// observe returns the signals of a measurement. Signals that were not measured are left out.
 func observe(n nodestats.Node) map[Signal]observation {
 	out := map[Signal]observation{}
 	put := func(signal Signal, available, capacity *uint64) {
@@ -39,11 +39,11 @@ func observe(n nodestats.Node) map[Signal]observation {
 	return out
 }
 
-// allocatableMemoryAvailable is what is left below the memory limit of all pods. No threshold can name it.
+// allocatableMemoryAvailable is the memory that is left below the limit of all pods. No threshold can name this signal.
 const allocatableMemoryAvailable Signal = "allocatableMemory.available"
 
-// observationFor returns what a threshold is compared with. As in the kubelet, the hard threshold of memory also holds for
-// the limit of all pods, which they can reach while the machine has memory left.
+// observationFor returns the observation that a threshold is compared with. As in the kubelet, the hard threshold of memory
+// also holds for the limit of all pods, which they can reach while the machine has memory left.
 func observationFor(t Threshold, observed map[Signal]observation) (observation, bool) {
 	o, ok := observed[t.Signal]
 	if pods, limited := observed[allocatableMemoryAvailable]; limited && t.Signal == MemoryAvailable && t.Grace == 0 {
@@ -52,14 +52,14 @@ func observationFor(t Threshold, observed map[Signal]observation) (observation, 
 	return o, ok
 }
 
-// met tells whether less is available than a threshold asks for, with what is to be reclaimed on top if enough is.
-func met(t Threshold, observed map[Signal]observation, enough bool) bool {
+// met reports whether the threshold is crossed. With addMinReclaim, the minimum reclaim is added to the threshold.
+func met(t Threshold, observed map[Signal]observation, addMinReclaim bool) bool {
 	o, ok := observationFor(t, observed)
 	if !ok {
 		return false
 	}
 	want := t.Value.Of(o.capacity)
-	if enough {
+	if addMinReclaim {
 		want += t.Reclaim.Of(o.capacity)
 	}
 	return o.available < want
@@ -69,8 +69,8 @@ func met(t Threshold, observed map[Signal]observation, enough bool) bool {
 type pressure struct {
 	thresholds []Threshold
 	transition time.Duration
-	since      map[Threshold]time.Time // from when on the node has been below, without a break
-	starved    []Threshold             // those that pods were evicted for, until enough was reclaimed
+	since      map[Threshold]time.Time // since when each threshold has been met without a break
+	starved    []Threshold             // past their grace; they stay until the minimum reclaim is reached
 	seen       map[corev1.NodeConditionType]time.Time
 }
 
@@ -79,7 +79,7 @@ func newPressure(thresholds []Threshold, transition time.Duration) *pressure {
 		since: map[Threshold]time.Time{}, seen: map[corev1.NodeConditionType]time.Time{}}
 }
 
-// look takes over an observation, and gives the thresholds for which something has to be done, memory first.
+// look records an observation, and returns the thresholds that have been crossed for their grace period, memory first.
 func (p *pressure) look(observed map[Signal]observation, now time.Time) []Threshold {
 	since := map[Threshold]time.Time{}
 	var starved []Threshold
@@ -105,7 +105,7 @@ func order(s Signal) int {
 	return slices.Index([]Signal{MemoryAvailable, NodeFSAvailable, ImageFSAvailable, NodeFSInodesFree, ImageFSInodesFree, PIDAvailable}, s)
 }
 
-// conditions are those that the node is in, or was until recently.
+// conditions returns the pressure conditions whose thresholds are met now, or were met within the transition period.
 func (p *pressure) conditions(now time.Time) []corev1.NodeConditionType {
 	var out []corev1.NodeConditionType
 	for _, c := range []corev1.NodeConditionType{corev1.NodeMemoryPressure, corev1.NodeDiskPressure, corev1.NodePIDPressure} {

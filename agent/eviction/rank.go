@@ -17,7 +17,7 @@ import (
 func Rank(short corev1.ResourceName, pods []*corev1.Pod, usage map[types.UID]nodestats.Pod) []*corev1.Pod {
 	type candidate struct {
 		pod   *corev1.Pod
-		above int64 // what it takes beyond its request
+		above int64 // the pod's usage minus its request
 	}
 	var all []candidate
 	for _, pod := range pods {
@@ -43,7 +43,7 @@ func Rank(short corev1.ResourceName, pods []*corev1.Pod, usage map[types.UID]nod
 	return out
 }
 
-// takes is what a pod takes of a resource; one that was not measured takes nothing.
+// takes returns a pod's usage of a resource, or 0 if it was not measured.
 func takes(what corev1.ResourceName, p nodestats.Pod) int64 {
 	switch {
 	case what == corev1.ResourceMemory && p.Memory != nil:

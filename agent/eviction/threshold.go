@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// Signal is something that a node can run out of.
+// Signal names a resource that a node can run out of.
 type Signal string
 
 // The signals, as Kubernetes names them.
@@ -32,7 +32,7 @@ const (
 	pids   corev1.ResourceName = "pids"
 )
 
-// kind is what a signal stands for.
+// kind holds the node condition and the resource of a signal.
 type kind struct {
 	condition corev1.NodeConditionType
 	resource  corev1.ResourceName
@@ -47,7 +47,7 @@ var kinds = map[Signal]kind{
 	PIDAvailable:      {corev1.NodePIDPressure, pids},
 }
 
-// Amount is a number, or a share of what there is.
+// Amount is an absolute number, or a share of the capacity.
 type Amount struct {
 	Number int64
 	Share  float64 // 0.1 is a tenth; used if not zero
@@ -61,10 +61,10 @@ func (a Amount) Of(capacity int64) int64 {
 	return a.Number
 }
 
-// Threshold is what must be left of something.
+// Threshold is the amount of a signal that must stay available.
 type Threshold struct {
 	Signal Signal
-	// Value must be available, and Reclaim more once it was not.
+	// Value must be available. After pods were evicted for it, Value plus Reclaim must be available.
 	Value, Reclaim Amount
 	// Grace is how long the node may be below before pods are evicted; zero for hard thresholds.
 	Grace time.Duration
@@ -82,12 +82,12 @@ type Settings struct {
 	MaxPodGrace time.Duration
 }
 
-// DefaultHard are the hard thresholds of a node on which nobody has chosen others, as in Kubernetes.
+// DefaultHard returns the default hard thresholds, as in Kubernetes.
 func DefaultHard() []string {
 	return []string{"memory.available<100Mi", "nodefs.available<10%", "nodefs.inodesFree<5%", "imagefs.available<15%", "imagefs.inodesFree<5%"}
 }
 
-// Thresholds reads the settings. All that is wrong with them is told at once.
+// Thresholds parses the settings. The error lists all their faults.
 func (s Settings) Thresholds() ([]Threshold, error) {
 	var errs []error
 	graces := map[Signal]time.Duration{}
@@ -134,7 +134,7 @@ func statements(flag, operator string, texts []string, errs *[]error) map[Signal
 	return out
 }
 
-// amounts reads statements about amounts. Those of 0% and 100% say that there is no threshold.
+// amounts parses an amount for each signal. 0% and 100% turn the signal's threshold off.
 func amounts(flag, operator string, texts []string, errs *[]error) map[Signal]Amount {
 	out := map[Signal]Amount{}
 	for signal, text := range statements(flag, operator, texts, errs) {
@@ -166,7 +166,8 @@ func parseAmount(text string) (Amount, error) {
 	return Amount{Number: q.Value()}, nil
 }
 
-// Kept is what the hard thresholds keep from pods of a node's capacity, so that pods within their requests are not evicted.
+// Kept returns the memory and storage that the hard thresholds withhold from pods, so that pods within their requests are not
+// evicted.
 func Kept(thresholds []Threshold, capacity corev1.ResourceList) corev1.ResourceList {
 	out := corev1.ResourceList{}
 	for _, t := range thresholds {

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// told is a number of bytes, or of other things, as the API's users read it.
+// told formats an amount as a Quantity: decimal for inodes and process IDs, and binary for bytes.
 func told(what corev1.ResourceName, n int64) string {
 	if what == inodes || what == pids {
 		return resource.NewQuantity(n, resource.DecimalSI).String()
@@ -20,7 +20,7 @@ func told(what corev1.ResourceName, n int64) string {
 	return resource.NewQuantity(n, resource.BinarySI).String()
 }
 
-// message says why a pod was evicted from a node that is short of something, in the kubelet's words.
+// message says why a pod was evicted under node pressure, in the kubelet's words.
 func message(t Threshold, observed observation, pod *corev1.Pod, usage nodestats.Pod) string {
 	short := kinds[t.Signal].resource
 	var out strings.Builder
@@ -91,8 +91,8 @@ func bounded(pod *corev1.Pod) bool {
 	})
 }
 
-// Overuse says which of its own limits of the disk a pod exceeds, in the kubelet's words, or nothing: that of an emptyDir,
-// of all its containers together, or of one of them. Volumes in memory have a size that the kernel holds them to.
+// Overuse returns the kubelet's message for a disk limit that the pod exceeds, or "". It checks the limits of emptyDirs, of
+// the whole pod and of each container. The kernel itself enforces the size of volumes in memory.
 func Overuse(pod *corev1.Pod, usage nodestats.Pod) string {
 	for _, v := range usage.Volumes {
 		for i := range pod.Spec.Volumes {

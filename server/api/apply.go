@@ -22,9 +22,9 @@ import (
 	"github.com/holt-project/holt/server/writepath"
 )
 
-// configuration is what a server-side apply wants.
+// configuration is the request of a server-side apply.
 type configuration struct {
-	// content is what the client sent. It is copied for each attempt, as merging may change it.
+	// content is the client's body. It is copied for each attempt, as merging may change it.
 	content map[string]any
 	manager string
 	force   bool
@@ -36,8 +36,7 @@ func applies(r *request) bool {
 	return err == nil && types.PatchType(media) == types.ApplyYAMLPatchType
 }
 
-// apply merges a configuration into the object, or into the part that a subresource stands for; it creates the object
-// if there is none.
+// apply merges a configuration into the object, or into the part that a subresource stands for. It creates a missing object.
 func (wr *writer) apply(ctx context.Context, r *request, dry bool) (response, error) {
 	want, err := readConfiguration(r)
 	if err != nil {
@@ -106,7 +105,7 @@ func readConfiguration(r *request) (configuration, error) {
 	return c, nil
 }
 
-// merged returns the body that a put of the merged object would have. Its managedFields are those of the whole object.
+// merged returns the body that a PUT of the merged object would have. The body has the managedFields of the whole object.
 func (wr *writer) merged(r *request, old *fsm.Object, want configuration) (runtime.Object, error) {
 	u := &unstructured.Unstructured{Object: runtime.DeepCopyJSON(want.content)}
 	if r.sub == nil || r.sub.GVK == r.kind.GVK {

@@ -43,7 +43,7 @@ type auditRecord struct {
 	failed   bool // no user was found: the event is of a response that began, as in Kubernetes
 	stream   bool
 	over     bool // the last event is written
-	// request is that of a resource, once it is located; nil before.
+	// request is set once the URL's resource is located. It stays nil for other paths.
 	request *request
 	answer  bytes.Buffer
 	cut     bool // answer is not all of it
@@ -105,7 +105,7 @@ func (t *auditRecord) record(s audit.Stage) {
 	t.log.Write(&e)
 }
 
-// unknown notes that nobody knows who makes the request.
+// unknown notes that authentication failed.
 func (t *auditRecord) unknown() {
 	if t != nil {
 		t.failed = true
@@ -120,7 +120,7 @@ func (t *auditRecord) impersonated(u auth.User) {
 	}
 }
 
-// authorized notes what the authorizer has said.
+// authorized notes the authorizer's decision.
 func (t *auditRecord) authorized(allowed bool, reason string) {
 	if t == nil {
 		return
@@ -152,7 +152,7 @@ func (t *auditRecord) annotate(key, value string) {
 	t.event.Annotations[key] = value
 }
 
-// located notes the request, whose body and kind tell what the objects are.
+// located notes the request. Its body and kind are needed to record the objects.
 func (t *auditRecord) located(r *request) {
 	if t == nil {
 		return
@@ -203,7 +203,7 @@ func (t *auditRecord) panicked() {
 	t.over = true
 }
 
-// conclude fills in what is known at the end: the objects, and the status.
+// conclude adds the request object, the response object and the status to the event.
 func (t *auditRecord) conclude(x *responseWriter) {
 	d, e := t.decision, &t.event
 	var sent json.RawMessage
@@ -219,7 +219,7 @@ func (t *auditRecord) conclude(x *responseWriter) {
 		t.annotate(annotationTruncated, "true")
 		return
 	}
-	if t.request == nil && x.status() < http.StatusBadRequest { // of what is no resource no answer is kept
+	if t.request == nil && x.status() < http.StatusBadRequest { // successful answers of non-resource paths are not kept
 		return
 	}
 	answer := answerJSON(t.request, x.Header(), t.answer.Bytes())
@@ -242,7 +242,7 @@ func (t *auditRecord) shown(object json.RawMessage) json.RawMessage {
 	return withoutManagedFields(object)
 }
 
-// completeReference takes from a new object what the URL does not say.
+// completeReference fills the empty fields of ref from the metadata of the object in the body.
 func completeReference(ref *audit.ObjectReference, object json.RawMessage) {
 	var partial metav1.PartialObjectMetadata
 	if ref == nil || len(object) == 0 || json.Unmarshal(object, &partial) != nil {

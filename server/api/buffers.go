@@ -9,12 +9,12 @@ import (
 // frames of the connection.
 const bufferSize = 64 << 10
 
-// buffers are those that no response uses now.
+// buffers is the pool of unused response buffers.
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 func newBuffer() *bytes.Buffer { return buffers.Get().(*bytes.Buffer) }
 
-// releaseBuffer takes a buffer back, unless it has grown beyond what is worth keeping.
+// releaseBuffer returns a buffer to the pool, unless it has grown too large to keep.
 func releaseBuffer(b *bytes.Buffer) {
 	if b.Cap() <= 2*bufferSize {
 		b.Reset()

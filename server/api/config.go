@@ -19,15 +19,15 @@ import (
 	"github.com/holt-project/holt/server/storage"
 )
 
-// Leadership tells who leads the cluster.
+// Leadership reports the cluster's leader.
 type Leadership interface {
-	// Leader returns the leader's name and the host:port of its API, both empty when there is none, and whether it
-	// is this server.
+	// Leader returns the leader's name, the host:port of its API, and whether it is this server. Name and address are empty
+	// while no leader is known.
 	Leader() (name, address string, self bool)
 }
 
-// Authenticator finds out who makes a request. An error refuses it with 401; a request without any identity is
-// auth.Anonymous or an error, as the authenticator likes.
+// Authenticator identifies the user of a request. An error refuses the request with 401. For a request without credentials it
+// may return auth.Anonymous or an error.
 type Authenticator interface {
 	Authenticate(r *http.Request) (auth.User, error)
 }
@@ -42,7 +42,7 @@ type AgentDialer interface {
 	Agent(node *corev1.Node) (*url.URL, http.RoundTripper, error)
 }
 
-// Config is what a Server is made of. Kinds, Store, Leadership, Auth and Authz are required.
+// Config holds the inputs of a Server. Kinds, Store, Leadership, Auth and Authz are required.
 type Config struct {
 	Kinds *kinds.Registry
 	// Store is this server's. The errors of its log tell their nature by the methods that errors.go looks for; an error
@@ -79,13 +79,13 @@ type Config struct {
 	Meter Meter
 	// Audit keeps the audit log; nil keeps none.
 	Audit Auditor
-	// Version is what /version tells; the zero value stands for DefaultVersion.
+	// Version is the answer of /version; the zero value stands for DefaultVersion.
 	Version version.Info
 	Log     *slog.Logger
 
 	// RequestTimeout bounds every request but watches and logs; 0 stands for a minute, as in Kubernetes.
 	RequestTimeout time.Duration
-	// Limits bound what clients can make this server hold in memory.
+	// Limits bound the memory that clients can make this server use.
 	Limits Limits
 	// Now is the clock; nil stands for time.Now.
 	Now func() time.Time
@@ -93,7 +93,7 @@ type Config struct {
 
 // Defaults and limits.
 const (
-	// maxRequestTimeout bounds a request, whatever it asks for, as in Kubernetes.
+	// maxRequestTimeout also bounds a request that asks for a longer timeout, as in Kubernetes.
 	maxRequestTimeout = time.Minute
 	// leaderWait is how long a write looks for a leader. Any election is over by then, so a longer wait means that the
 	// majority is lost.
@@ -108,7 +108,7 @@ var DefaultVersion = version.Info{
 	GoVersion: runtime.Version(), Compiler: runtime.Compiler, Platform: runtime.GOOS + "/" + runtime.GOARCH,
 }
 
-// withDefaults fills in what the zero values stand for.
+// withDefaults replaces zero values with their defaults.
 func (c Config) withDefaults() Config {
 	if c.RequestTimeout <= 0 {
 		c.RequestTimeout = maxRequestTimeout

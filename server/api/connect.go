@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/server/storage"
 )
 
-// connects passes on what streams: connections to containers, pods, services and nodes. Any server does, as each can
-// reach each agent.
+// connects relays streaming connections to containers, pods, services and nodes. Every server does this itself, because every
+// server can reach every agent.
 type connects struct {
 	store    *storage.Store
 	agents   AgentDialer // nil refuses
@@ -83,7 +83,7 @@ func (c *connects) command(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// commandQuery is what an agent takes of the options of exec and attach, in the words that kubelets know.
+// commandQuery translates the options of exec and attach into the kubelet's query parameters, which agents understand.
 func commandQuery(r *request) url.Values {
 	out := url.Values{}
 	for option, word := range map[string]string{"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"} {

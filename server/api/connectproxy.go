@@ -123,8 +123,8 @@ type endpoint struct {
 	port int32
 }
 
-// endpoints are those of a slice that are ready and really are pods: a slice that somebody wrote must not lead
-// anywhere else.
+// endpoints returns the slice's endpoints that are ready pods. Users can write slices, and must not steer the proxy to other
+// addresses.
 func endpoints(v fsm.View, slice *discoveryv1.EndpointSlice, port string) []endpoint {
 	var out []endpoint
 	for _, p := range slice.Ports {
@@ -179,7 +179,7 @@ func (c *connects) proxyNode(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// beneath is the part of the path that belongs to what is proxied: empty, or with a slash at its beginning.
+// beneath returns the path for the proxy's target. It is empty or begins with a slash.
 func (i RequestInfo) beneath() string {
 	_, rest, _ := strings.Cut(i.Path, "/"+i.Resource+"/"+i.Name+"/"+i.Subresource)
 	return rest

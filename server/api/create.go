@@ -55,7 +55,7 @@ func (wr *writer) createSent(ctx context.Context, r *request, sent fsm.Value, ma
 	generated := sent.GetName() == "" && sent.GetGenerateName() != ""
 	for try := range generatedTries {
 		obj := sent
-		if generated { // the name may be taken: what was sent is needed again
+		if generated { // if the name is taken, the next attempt needs the original body
 			obj = sent.DeepCopyObject().(fsm.Value)
 			base := obj.GetGenerateName()
 			obj.SetName(base[:min(len(base), maxGenerated)] + suffix(uid, try))
@@ -77,7 +77,7 @@ func suffix(uid types.UID, try int) string {
 	return rand.SafeEncodeString(strconv.FormatUint(h.Sum64(), 36))[:suffixLength]
 }
 
-// matchNamespace makes the object's namespace that of the URL.
+// matchNamespace sets the object's namespace to the URL's. It refuses an object that names another namespace.
 func (r *request) matchNamespace(obj fsm.Value) error {
 	want := r.info.Namespace
 	if !r.kind.Namespaced {

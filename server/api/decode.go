@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// protoMessage is what generated types that can be read from protobuf implement.
+// protoMessage is implemented by the generated types that can be decoded from protobuf.
 type protoMessage interface{ Unmarshal([]byte) error }
 
 // decodeBody reads the request's body into obj, which must be of type gvk. Unknown and duplicate fields are refused,
@@ -73,7 +73,7 @@ func cannotDecode(gvk schema.GroupVersionKind, err error) error {
 	return badRequest("%s in version %q cannot be handled as a %s: %v", gvk.Kind, gvk.Version, gvk.Kind, err)
 }
 
-// decodeJSON returns, besides a fatal error, what a strict reader objects to.
+// decodeJSON decodes data into obj. strict lists the unknown and duplicate fields, and err is a fatal error.
 func decodeJSON(k *kinds.Kind, data []byte, obj runtime.Object, gvk schema.GroupVersionKind) (strict []error, err error) {
 	if err := checkNesting(k, data); err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func decodeProtobuf(data []byte, obj any, gvk schema.GroupVersionKind) error {
 	return m.Unmarshal(u.Raw)
 }
 
-// checkType compares the type that a JSON object names, if any, with the one that the URL stands for.
+// checkType compares the apiVersion and kind in a JSON object, if it has them, with the URL's.
 func checkType(data []byte, gvk schema.GroupVersionKind) error {
 	if len(bytes.TrimSpace(data)) == 0 {
 		return badRequest("the request has no body")

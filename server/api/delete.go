@@ -94,7 +94,7 @@ func queryDeleteOptions(r *request, opts *metav1.DeleteOptions) error {
 	return nil
 }
 
-// modernise says by a policy what old clients say by orphanDependents.
+// modernise translates the deprecated orphanDependents into a propagation policy.
 func modernise(opts *metav1.DeleteOptions) {
 	//lint:ignore SA1019 the field is deprecated, and on the wire
 	if orphan := opts.OrphanDependents; orphan != nil {

@@ -67,7 +67,7 @@ func forOne(opts *metav1.DeleteOptions, o *fsm.Object) *metav1.DeleteOptions {
 	return own
 }
 
-// gone forgives that somebody else was quicker.
+// gone ignores the errors that mean that another client deleted or replaced the object first.
 func gone(err error) error {
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil

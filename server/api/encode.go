@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// message is what generated types with a protobuf form implement.
+// message is implemented by the generated types that have a protobuf form.
 type message interface{ Marshal() ([]byte, error) }
 
 // protobufMagic begins every protobuf body of Kubernetes; a runtime.Unknown follows.
@@ -177,7 +177,7 @@ func protobufList(gvk schema.GroupVersionKind, meta metav1.ListMeta, items []*fs
 // header is a protobuf field's tag and length.
 func header(tag byte, n int) []byte { return binary.AppendUvarint([]byte{tag}, uint64(n)) }
 
-// length is what the segments take together, in bytes.
+// length returns the total size of the segments, in bytes.
 func length(segments [][]byte) int {
 	n := 0
 	for _, s := range segments {

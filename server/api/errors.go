@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/server/storage"
 )
 
-// The nature of an error of the log, told by a method. Each promises what it says: only an error with none of the
-// first four may hide a write that was applied.
+// These interfaces classify the errors of the Raft log. An error that matches one of the first four guarantees that the write
+// was not applied. After any other error the write may have been applied.
 type (
 	notLeader      interface{ NotLeader() bool }      // certainly not applied: this server does not lead
 	noQuorum       interface{ NoQuorum() bool }       // certainly not applied, or not readable: too few servers
@@ -58,10 +58,10 @@ func (e unknownError) Error() string        { return "the outcome of the write i
 func (e unknownError) Unwrap() error        { return e.err }
 func (e unknownError) UnknownOutcome() bool { return true }
 
-// retrySeconds is what clients are told to wait where waiting helps.
+// retrySeconds is the Retry-After of errors that pass by themselves.
 const retrySeconds = 1
 
-// fullRetrySeconds is what they are told when somebody has to delete something first.
+// fullRetrySeconds is the Retry-After when the state is full, and objects must be deleted first.
 const fullRetrySeconds = 10
 
 // statusOf maps every error to the Status that the client gets. It is the only place that does.

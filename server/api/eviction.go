@@ -35,8 +35,8 @@ type eviction struct {
 	paid *corev1.Pod
 }
 
-// evict deletes the pod that r names. The budget is spent first, under the precondition of its revision, and then the
-// pod deleted under that of its own: what fails between leaves the budget too small for two minutes, never too large.
+// evict deletes the pod that r names. It first charges the budget and then deletes the pod, each under a precondition on its
+// revision. A failure between the two leaves the budget too small for two minutes, but never too large.
 func evict(ctx context.Context, wr *writer, r *request) (response, error) {
 	e, err := newEviction(ctx, wr, r)
 	if err != nil {

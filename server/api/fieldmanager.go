@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// trackFields sets the managedFields of obj, the next state of old. body is what the client sent, or what it stands for.
+// trackFields sets the managedFields of obj, the next state of old. body is the client's body, or the result of its patch.
 type trackFields func(old, obj fsm.Value, body runtime.Object) error
 
 // updates assigns the fields that an update or patch changes to the manager.
@@ -44,7 +44,7 @@ func (wr *writer) updatesScale(r *request, old, obj fsm.Value, scale *autoscalin
 	if err == nil {
 		obj.SetManagedFields(entries)
 	}
-	return nil // what cannot be told stays as it was, as with any other update
+	return nil // on an error the old managedFields stay, as with any other update
 }
 
 // applied takes the managedFields that an apply has put into the body.
@@ -80,7 +80,7 @@ func invalidOptions(kind string, errs field.ErrorList) error {
 	return apierrors.NewInvalid(schema.GroupKind{Group: metav1.GroupName, Kind: kind}, "", errs)
 }
 
-// managerOf is name, or what stands for a client that gives none: the first part of its User-Agent.
+// managerOf returns name. If name is empty, it returns the first part of the client's User-Agent.
 func managerOf(r *request, name string) string {
 	if name != "" {
 		return name

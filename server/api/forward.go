@@ -164,7 +164,7 @@ func (f *forwarder) begin(r *request) attempt {
 // errLost says that an attempt got no answer: it may have been applied.
 var errLost = errors.New("the leader was lost before it answered")
 
-// undone is the mark of an answer with err, and asError what it says to the server that gets it.
+// undone returns the mark by which an answer passes err to the forwarding server. There, asError turns it back into an error.
 func undone(err error) string {
 	switch {
 	case errors.Is(err, errLost):
@@ -215,7 +215,7 @@ func (f *forwarder) try(ctx context.Context, w http.ResponseWriter, r *request, 
 			f.out.send(w, r, res)
 		}
 		return true, nil
-	case forwarded, address == "", f.transport == nil: // what was forwarded is never passed on in a circle
+	case forwarded, address == "", f.transport == nil: // forwarding twice could make a loop
 		return false, errNoLeader{}
 	}
 	return f.forward(ctx, w, r, address)

@@ -15,8 +15,9 @@ import (
 	"github.com/holt-project/holt/server/storage"
 )
 
-// frameWriter writes watch events: JSON objects one after the other, or protobuf messages with their length before
-// them (4 bytes, big endian). What was written is sent by flush: to the connection, each piece costs as much as many.
+// frameWriter writes watch events: JSON objects one after the other, or protobuf messages with their length before them (4
+// bytes, big endian). Events are buffered until flush, because one write to the connection costs as much for one event as for
+// many.
 type frameWriter struct {
 	out     *responder
 	w       http.ResponseWriter
@@ -25,7 +26,7 @@ type frameWriter struct {
 	a       accepted
 	// columns says that a table with its column definitions was sent: later ones carry none.
 	columns bool
-	pending *bytes.Buffer // from buffers while there is something to send, else nil
+	pending *bytes.Buffer // from the pool buffers; nil while no event is buffered
 	timer   *writeTimer
 	// socket, unless nil, takes each event as one message. Then w, control and timer are nil.
 	socket *webSocket
@@ -43,7 +44,7 @@ func (f *frameWriter) respond(w http.ResponseWriter) {
 	f.timer = newWriteTimer(f.control)
 }
 
-// close ends the writing. What was not flushed is not sent.
+// close ends the stream. It discards events that were not flushed.
 func (f *frameWriter) close() {
 	if f.socket != nil {
 		f.socket.close(websocket.CloseNormalClosure)
@@ -53,7 +54,7 @@ func (f *frameWriter) close() {
 	f.release()
 }
 
-// flush sends what was written.
+// flush sends the buffered events.
 func (f *frameWriter) flush() error {
 	if f.socket != nil {
 		return f.sendMessage()

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/version"
 )
 
-// openPaths serves what anyone may ask for without authentication: the version, and whether the server is healthy.
+// openPaths serves the paths that need no authentication: the version and the health checks.
 type openPaths struct {
 	leadership Leadership // nil while the server opens its data folder
 	start      Start
@@ -26,7 +26,7 @@ type check struct {
 	passes func() bool
 }
 
-// checks are what the health at root depends on, in the order in which it is reported.
+// checks returns the checks of the health endpoint at root, in the order in which they are reported.
 func (p *openPaths) checks(root string) []check {
 	ping := check{"ping", func() bool { return true }}
 	if root == "/readyz" {
@@ -144,7 +144,7 @@ func plain(w http.ResponseWriter, r *http.Request, code int, text string) {
 	write(w, r, code, [][]byte{[]byte(text)})
 }
 
-// reads refuses methods that would change something.
+// reads reports whether the method is GET or HEAD. It answers other methods with 405.
 func (p *openPaths) reads(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return true

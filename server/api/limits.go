@@ -15,19 +15,19 @@ import (
 	"github.com/holt-project/holt/server/fairness"
 )
 
-// Limits bound what clients can make a server hold in memory at once, and how many requests it works on. What another
-// server has forwarded was counted there. Nobody is exempt.
+// Limits bound how many requests a server works on, and the memory that they hold. A forwarded request counts only at the
+// server that received it. No user is exempt.
 type Limits struct {
-	// Reads and Writes are the requests that are worked on, watches and logs apart; 0 stands for 512 and 1024. As many
-	// again, up to a quarter, are kept for what the cluster lives on: nodes, and leader election. One user has at most
-	// half of each; the rest waits, and what gets in is shared fairly (package fairness).
+	// Reads and Writes are the numbers of concurrent requests, without watches and logs; 0 stands for 512 and 1024. Another
+	// quarter of each is reserved for nodes, servers and leader election. One user gets at most half of each. Further requests
+	// wait, and are admitted fairly (package fairness).
 	Reads, Writes int64
-	// Queue is how many requests of each sort may wait; 0 stands for four times those that are worked on.
+	// Queue is how many reads, and how many writes, may wait; 0 stands for four times the concurrent requests.
 	Queue int64
 	// Wait is how long a request waits to be worked on before it is refused with 429; 0 stands for 15 s.
 	Wait time.Duration
-	// BodyBytes are the bytes of the bodies of all of them; 0 stands for 256 MiB. One user gets at most half; who would
-	// exceed it gets 429.
+	// BodyBytes bounds the total size of all request bodies; 0 stands for 256 MiB. One user gets at most half. A request that
+	// would exceed the bound gets 429.
 	BodyBytes int64
 }
 
@@ -60,13 +60,14 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// bounds are what one server's clients share.
+// bounds holds the gates and quotas that all clients of one server share.
 type bounds struct {
 	reads, writes   lane
 	bodies, streams *quota
 }
 
-// lane is the gates of one sort of request: that of everybody, and that of what the cluster lives on.
+// lane holds the two gates of reads or of writes. system is for nodes, servers and leader election, and all for other
+// requests.
 type lane struct{ all, system *fairness.Gate }
 
 func newBounds(l Limits) bounds {
@@ -113,13 +114,13 @@ func (l lane) load() (in, waiting int) {
 	return in + systemIn, waiting + systemWaiting
 }
 
-// quota counts what users hold of something.
+// quota bounds the total and each user's share of an amount, such as bytes or streams.
 type quota struct {
 	all, each int64
 
 	mu   sync.Mutex
 	held int64            // guarded by mu
-	by   map[string]int64 // guarded by mu; nobody at 0
+	by   map[string]int64 // guarded by mu; users at 0 have no entry
 }
 
 func newQuota(all, each int64) *quota { return &quota{all: all, each: each, by: map[string]int64{}} }
@@ -183,7 +184,7 @@ func (s *Server) streaming(w http.ResponseWriter, r *request, serve func()) {
 	serve()
 }
 
-// bodyStep is how many bytes of a body are counted at a time: not those that a client only promises to send.
+// bodyStep is how many bytes of a body are charged at a time. Bytes that a client has only announced are not charged.
 const bodyStep = 64 << 10
 
 // readBody takes the whole body of a write. Its bytes count as user's until release is called.

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/server/storage"
 )
 
-// scope is what a request for a collection is about.
+// scope returns the kind and namespace of a request for a collection.
 func (r *request) scope() storage.Scope {
 	return storage.Scope{Kind: r.kind, Namespace: r.key().Namespace}
 }

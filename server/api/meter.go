@@ -12,15 +12,15 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Traffic is a kind of request, in the words of Kubernetes' metrics. Its values are from sets that the registered kinds
-// bound, whatever clients ask for.
+// Traffic holds the labels of a request in Kubernetes' metrics. The registered kinds bound the set of values, so clients
+// cannot create new series at will.
 type Traffic struct {
 	// Verb is GET, LIST, WATCH, POST, PUT, PATCH, APPLY, DELETE, DELETECOLLECTION, CONNECT or other.
 	Verb                     string
 	Group, Version, Resource string
-	// Subresource is that, or the path of what is no resource.
+	// Subresource is the subresource, or the path label of a non-resource request.
 	Subresource string
-	// Scope is resource, namespace, cluster, or empty for what is no resource.
+	// Scope is resource, namespace or cluster. It is empty for a non-resource request.
 	Scope string
 	// DryRun says that a write was to have no effect.
 	DryRun bool
@@ -30,9 +30,10 @@ type Traffic struct {
 
 // Meter counts requests. Its methods are called by any goroutine, and cost next to nothing.
 type Meter interface {
-	// Series returns what counts requests of that kind.
+	// Series returns the counters for requests with these labels.
 	Series(Traffic) Series
-	// Admitted is told how long a phase of admission ("admit", "validate") of one write took, and whether it refused that.
+	// Admitted records the duration of one admission phase ("admit", "validate") of a write, and whether it rejected the
+	// write.
 	Admitted(phase, operation string, rejected bool, took time.Duration)
 }
 
@@ -41,7 +42,7 @@ type Series interface {
 	// Began is called when a request's kind is known, and Ended when it is answered.
 	Began()
 	Ended(code int, bytes int64, took time.Duration)
-	// Sent is told of an event of a watch.
+	// Sent records one watch event.
 	Sent(bytes int)
 }
 
@@ -54,7 +55,7 @@ func (unmetered) Began()                                       {}
 func (unmetered) Ended(int, int64, time.Duration)              {}
 func (unmetered) Sent(int)                                     {}
 
-// verbs are the words of Kubernetes' metrics for those of the API.
+// verbs maps the API's verbs to their labels in Kubernetes' metrics.
 var verbs = map[string]string{
 	"get": "GET", "list": "LIST", "watch": "WATCH", "create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELETE",
 	"deletecollection": "DELETECOLLECTION", "head": "GET", "post": "POST", "put": "PUT",
@@ -62,7 +63,7 @@ var verbs = map[string]string{
 
 const verbOther = "other"
 
-// traffic is what a request counts as. k is the kind of its resource, or nil.
+// traffic returns the labels of a request. k is the kind of its resource, or nil.
 func traffic(r *http.Request, i RequestInfo, k *kinds.Kind) Traffic {
 	t := Traffic{Verb: verbs[i.Verb]}
 	if t.Verb == "" {
@@ -105,7 +106,7 @@ func scopeOf(i RequestInfo) string {
 	return "cluster"
 }
 
-// roots are the paths by whose beginning what is no resource is counted.
+// roots are the path prefixes under which non-resource requests are counted.
 var roots = []string{"/healthz", "/livez", "/readyz", "/version", "/metrics", "/openapi/v2", "/openapi/v3", "/apis", "/api", "/holt/v1"}
 
 func pathLabel(path string) string {

@@ -31,7 +31,7 @@ var formats = map[string]format{
 
 var contentTypes = map[format]string{formatJSON: typeJSON, formatYAML: typeYAML, formatProtobuf: typeProtobuf}
 
-// shape is what an object is turned into for the client.
+// shape is the form in which the client wants an object, such as a table.
 type shape string
 
 // The shapes (meta.k8s.io).

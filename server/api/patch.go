@@ -139,8 +139,8 @@ func jsonPatches(r *request) bool {
 	return err == nil && types.PatchType(media) == types.JSONPatchType
 }
 
-// withoutManagedEntries returns obj, or a shallow copy without its managedFields. The merging patches replace these as a whole, so
-// what was there has no part in the result, and is a good part of what would be encoded and read again.
+// withoutManagedEntries returns obj, or a shallow copy without its managedFields. The merging patches replace managedFields as
+// a whole, so the old entries do not affect the result. Leaving them out saves much encoding and decoding.
 func withoutManagedEntries(obj runtime.Object) runtime.Object {
 	m, ok := obj.(metav1.Object)
 	if !ok || len(m.GetManagedFields()) == 0 {

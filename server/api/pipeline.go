@@ -38,7 +38,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// guarded answers a request of somebody who may make it.
+// guarded authenticates and authorizes a request, and then serves it.
 func (s *Server) guarded(x *responseWriter, r *http.Request) {
 	info := ParseRequest(r.Method, r.URL)
 	behind := s.cfg.Start.behind(r.Context(), 0) // an old state may lack the user's account or role
@@ -81,7 +81,7 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 
 // permitted returns the user that a request is made for, if that may make it.
 func (s *Server) permitted(x *responseWriter, r *http.Request, a auth.Attributes, forwarded bool) (auth.User, error) {
-	if !forwarded { // what another server has forwarded is on behalf of whom that server let act
+	if !forwarded { // the forwarding server has already applied any impersonation
 		var err error
 		if a.User, err = s.actingAs(x, r, a); err != nil {
 			return a.User, err
@@ -110,7 +110,7 @@ func (s *Server) recovered(x *responseWriter, r *http.Request) {
 	}
 }
 
-// nonResource serves discovery, OpenAPI and what else is mounted.
+// nonResource serves discovery, OpenAPI and the extra handlers.
 func (s *Server) nonResource(w http.ResponseWriter, r *http.Request) {
 	if !s.validTimeout(w, r, r.URL.Query()) {
 		return
@@ -154,7 +154,7 @@ func (s *Server) resource(w *responseWriter, r *request, forwarded bool) {
 		return
 	}
 	if err == nil && r.http.Method == http.MethodHead && endless(r) && !proxies(r) {
-		err = errMethod(r.resource(), "head") // it would never end, and nobody would see anything of it
+		err = errMethod(r.resource(), "head") // it would never end, and the client would see no event
 	}
 	if err != nil {
 		s.out.fail(w, r.http, err)
@@ -223,7 +223,7 @@ func (s *Server) read(w http.ResponseWriter, r *request) {
 	s.out.send(w, r, res)
 }
 
-// locate checks that the URL stands for something, and that the verb makes sense there.
+// locate finds the kind and subresource of the URL, and checks that they support the verb.
 func (s *Server) locate(r *request) error {
 	i := r.info
 	r.kind = s.cfg.Kinds.ByResource(i.gvr())
@@ -231,7 +231,8 @@ func (s *Server) locate(r *request) error {
 		return errNoRoute()
 	}
 	named := i.Name != "" && !i.collectionVerb()
-	// A Namespace is in itself, and in no other: who has rights in one gets at no other by its path.
+	// A Namespace object belongs to itself and to no other namespace. Rights in one namespace must not reach another Namespace
+	// through the path.
 	self := r.kind.Resource == "namespaces" && r.kind.GVK.Group == "" && i.Namespace == i.Name
 	switch {
 	case !r.kind.Namespaced && !self && i.Namespace != "", r.kind.Namespaced && i.Namespace == "" && named:
@@ -277,7 +278,7 @@ func subVerb(r *request, named bool) bool {
 		return r.sub.Get != nil
 	case "update":
 		return r.sub.Update != nil
-	case "patch": // needs something to change
+	case "patch": // needs an existing object
 		return r.sub.Get != nil && r.sub.Update != nil
 	case "create":
 		return r.sub.Create != nil || r.sub.ReviewOnly || r.sub.Evicts
@@ -298,7 +299,7 @@ func (s *Server) identify(r *http.Request) (user auth.User, forwarded bool, err 
 	if len(r.Header.Values(headerUser)) == 0 || !fromServer(r, user) {
 		return user, false, nil
 	}
-	if user = remoteUser(r.Header); user.Name == "" { // for whom it is must not be this server
+	if user = remoteUser(r.Header); user.Name == "" { // the request must not run with the forwarding server's rights
 		return user, false, apierrors.NewUnauthorized("Unauthorized")
 	}
 	return user, true, nil

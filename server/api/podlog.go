@@ -22,7 +22,7 @@ import (
 // defaultContainerAnnotation names the container that kubectl means when none is named.
 const defaultContainerAnnotation = "kubectl.kubernetes.io/default-container"
 
-// logQuery are the parameters of pods/log that the agent understands, and logFlags those that need no value.
+// logQuery lists the parameters of pods/log that the agent understands. logFlags lists the parameters that need no value.
 var (
 	logQuery = []string{"tailLines", "sinceSeconds", "sinceTime", "limitBytes", "stream"}
 	logFlags = []string{"follow", "timestamps", "previous"}
@@ -35,7 +35,7 @@ type podLogs struct {
 	timeout requestTimeout // of the way to the pod and its node; the log itself may take any time
 }
 
-// pass copies what the node's agent sends. An error means that nothing was sent to the client yet.
+// pass copies the log from the node's agent to the client. An error means that nothing was sent to the client yet.
 func (l *podLogs) pass(w http.ResponseWriter, r *request) error {
 	pod, node, err := l.podAndNode(r)
 	if err != nil {
@@ -193,9 +193,9 @@ func waiting(pod *corev1.Pod, container, reason string) error {
 	return badRequest("container %q in pod %q is waiting to start: %s", container, pod.Name, reason)
 }
 
-// agentError keeps the kind of an agent's refusal; what is not the client's fault is the node's.
+// agentError passes an agent's 400 or 404 on to the client. Any other status becomes an internal error that names the node.
 func agentError(res *http.Response, node string) error {
-	text, _ := io.ReadAll(io.LimitReader(res.Body, 4096)) // what can be read of it is enough
+	text, _ := io.ReadAll(io.LimitReader(res.Body, 4096)) // a partial message is enough
 	msg := strings.TrimSpace(string(text))
 	switch res.StatusCode {
 	case http.StatusBadRequest:
@@ -206,7 +206,7 @@ func agentError(res *http.Response, node string) error {
 	return apierrors.NewInternalError(fmt.Errorf("node %s answered %s: %s", node, res.Status, msg))
 }
 
-// record is what of a body fits into a frame of HTTP/2 that fits into a record of TLS: one byte more, and two are sent.
+// record is the largest HTTP/2 payload whose frame fits into one TLS record. One more byte would need a second record.
 const record = 16<<10 - 9
 
 // stream copies until either side ends, and flushes at every read.
@@ -218,7 +218,7 @@ func stream(w http.ResponseWriter, from io.Reader) {
 	if control.Flush() != nil {
 		return
 	}
-	buf := make([]byte, 16*record) // each read is told to the agent, which may then send more
+	buf := make([]byte, 16*record) // large, because each read sends the agent a window update
 	for {
 		n, err := from.Read(buf)
 		for part := range slices.Chunk(buf[:n], record) {

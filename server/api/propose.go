@@ -24,7 +24,7 @@ func (p proposer) propose(ctx context.Context, r *request, op fsm.Op) (fsm.Resul
 	return r.attempt.result(res)
 }
 
-// proposeOp proposes one op of nobody's request: one that does no harm when it is carried out twice.
+// proposeOp proposes one op. Unless the op carries a request ID, it must be harmless to apply it twice.
 func (p proposer) proposeOp(ctx context.Context, op fsm.Op) (fsm.Result, error) {
 	results, err := p.store.Propose(ctx, []fsm.Op{op})
 	switch {
@@ -38,7 +38,7 @@ func (p proposer) proposeOp(ctx context.Context, op fsm.Op) (fsm.Result, error) 
 	return fsm.Result{}, unknownError{err}
 }
 
-// result takes note of what the log says about the attempt's request.
+// result notes whether the request's ID is spent. It returns an error if the request was decided before, voided or forgotten.
 func (a *attempt) result(res fsm.Result) (fsm.Result, error) {
 	switch {
 	case res.Earlier != nil:
@@ -65,8 +65,8 @@ func (p proposer) recall(ctx context.Context, r *request) error {
 	return nil
 }
 
-// spend has the log decide about the request: nobody carries it out from now on. It fails with a decidedError if
-// somebody has.
+// spend proposes a Void op for the request's ID, so that no attempt can apply the request later. It fails with a decidedError
+// if an attempt has already applied it.
 func (p proposer) spend(ctx context.Context, r *request) error {
 	res, err := p.propose(ctx, r, fsm.Op{Verb: fsm.Void})
 	if err == nil {

@@ -31,7 +31,7 @@ func (rd *reader) get(ctx context.Context, r *request) (response, error) {
 	return r.answer(http.StatusOK, o)
 }
 
-// answer is what the client sees of object o: itself, or the subresource that was asked for.
+// answer returns the response for o: the object itself, or the requested subresource.
 func (r *request) answer(code int, o *fsm.Object) (response, error) {
 	if r.sub == nil || r.sub.GVK == r.kind.GVK { // "status" is the whole object
 		return response{code: code, object: o}, nil

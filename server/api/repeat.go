@@ -19,25 +19,25 @@ import (
 //   - An entry of an old leader is either before the new leader's first one, or never committed. The second attempt
 //     looks after Linearize, and so sees the outcome of everything that old leaders can have committed.
 //   - The first attempt's handler may live on: on the same leader, if only the connection broke, or on one that lost
-//     and regained its leadership meanwhile. What it proposes has the same ID. So whichever proposal comes first in the
+//     and regained its leadership meanwhile. Its proposal has the same ID. So whichever proposal comes first in the
 //     log wins, and the other gets its outcome.
-//   - It could still propose what the second attempt refused (a precondition failed) or found done without a proposal.
+//   - It could still propose a write that the second attempt refused (a precondition failed) or found done without a proposal.
 //     So a repeated write spends its ID before it is answered: an op that is void takes its place in the log.
 //   - An ID that is so old that fsm may have forgotten it is not applied; fsm tells by the position in the log from
 //     before the first attempt.
 //
 // A deletecollection is many writes and has no ID. To repeat it deletes nothing that a single one would not: each delete
-// names the UID of an object that matched while the request was under way. Its answer lists what the last attempt did.
+// names the UID of an object that matched while the request was under way. Its answer lists the last attempt's deletions.
 
 // headerAttempt carries an attempt from the server that took the write in to the leader.
 const headerAttempt = "X-Holt-Attempt"
 
-// attempt is one try of a write. The zero value is that of a write without an ID.
+// attempt is one try of a write. The zero value is a write without an ID.
 type attempt struct {
 	request fsm.Request
 	// repeated says that an earlier attempt was lost: it may have been applied, or may be yet.
 	repeated bool
-	// spent says that the log has decided what became of the ID.
+	// spent means that the log has an op with the ID, so no later attempt can be applied.
 	spent bool
 }
 
@@ -123,8 +123,8 @@ func definite(err error) bool {
 		!errors.Is(err, fsm.ErrForgotten) && !errors.Is(err, fsm.ErrVoid)
 }
 
-// decided is the answer of the attempt that was applied. If nobody knows any more how the object was then, the answer
-// is that it went well.
+// decided returns the answer of the attempt that was applied. If the store no longer has that revision of the object, the
+// answer is a Status of success.
 func (r *request) decided(res fsm.Result) (response, error) {
 	code := http.StatusOK
 	if r.info.Verb == "create" || res.Earlier.Verb == fsm.Create { // an apply may have created

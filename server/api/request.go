@@ -22,7 +22,7 @@ type request struct {
 	user  auth.User
 	kind  *kinds.Kind
 	query url.Values
-	// id is the request's number, and series what counts it.
+	// id is the request's number. series counts the request in the metrics.
 	id     string
 	series Series
 	// sub is the subresource's registration, or nil.

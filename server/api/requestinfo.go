@@ -12,8 +12,8 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// RequestInfo is what a request's method and URL say, read as Kubernetes reads them (apiserver's RequestInfo):
-// authorization and dispatch both hang on it.
+// RequestInfo is a request's method and URL, parsed as by the RequestInfo of Kubernetes' apiserver. Authorization and dispatch
+// both use it.
 type RequestInfo struct {
 	Path string
 	// Verb is the API verb of a resource request; else the method in lower case.
@@ -21,8 +21,8 @@ type RequestInfo struct {
 	ResourceRequest bool
 
 	Group, Version, Namespace, Resource, Subresource string
-	// Name is the object's name. For a list or watch it is the one that a field selector singles out: authorization
-	// may allow that where it forbids the whole list.
+	// Name is the object's name. For a list or watch it is the name that a field selector requires. Authorization may allow
+	// such a request although it forbids the whole list.
 	Name string
 	// Fields is the field selector of a list or watch, as it was written.
 	Fields string
@@ -114,7 +114,7 @@ func (i *RequestInfo) collection(u *url.URL) {
 	}
 }
 
-// selectedName returns the name that a field selector asks for, if it is one that a path could have.
+// selectedName returns the name that a field selector requires, if that name is a valid path segment.
 func selectedName(selector string) string {
 	s, err := fields.ParseSelector(selector)
 	if err != nil {
@@ -151,7 +151,7 @@ func (i RequestInfo) gvr() schema.GroupVersionResource {
 	return schema.GroupVersionResource{Group: i.Group, Version: i.Version, Resource: i.Resource}
 }
 
-// PathWhy and a pod's namespace and name ask why it has no node. Who may get the pod may ask.
+// PathWhy, followed by a pod's namespace and name, explains why the pod is not scheduled. It needs the right to get the pod.
 const PathWhy = "/holt/v1/why/"
 
 // PathWhyIngress is PathWhy for an Ingress whose site does not answer.

@@ -159,7 +159,7 @@ func write(w http.ResponseWriter, r *http.Request, code int, segments [][]byte) 
 		w.Header().Set("Content-Length", strconv.Itoa(n))
 		w.WriteHeader(code)
 	}
-	_ = writeAll(out, segments) // an error is that the client is gone: there is nobody to tell
+	_ = writeAll(out, segments) // an error means that the client is gone
 }
 
 // writeAll writes the segments in pieces of about bufferSize.

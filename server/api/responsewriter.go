@@ -32,9 +32,9 @@ type responseWriter struct {
 	http.ResponseWriter
 	id    string
 	began time.Time
-	// series counts the request; nil until it is known what is asked for.
+	// series counts the request. It is nil until the request's labels are known.
 	series Series
-	// code is that of the answer, 0 until there is one; bytes are those of its body.
+	// code is the answer's status, or 0 before the header is written. bytes is the size of the body.
 	code  int
 	bytes int64
 	// audit is nil if the audit policy does not record the request.
@@ -51,7 +51,7 @@ func begin(w http.ResponseWriter, r *http.Request) *responseWriter {
 	return x
 }
 
-// is says what the request asks for.
+// is starts to count the request in the series s.
 func (x *responseWriter) is(s Series) {
 	x.series = s
 	s.Began()
@@ -69,7 +69,7 @@ func (x *responseWriter) end(m Meter) {
 // status is the code that the client gets.
 func (x *responseWriter) status() int {
 	if x.code == 0 {
-		return http.StatusOK // what net/http sends for a handler that writes nothing
+		return http.StatusOK // net/http's status for a handler that writes nothing
 	}
 	return x.code
 }
@@ -106,7 +106,7 @@ func (x *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // Flush implements http.Flusher. FlushError also returns the error.
 func (x *responseWriter) Flush() { _ = x.FlushError() }
 
-// FlushError sends what was written.
+// FlushError sends the buffered data to the client.
 func (x *responseWriter) FlushError() error {
 	return http.NewResponseController(x.ResponseWriter).Flush()
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// table is what kubectl prints. include says what each row carries: None, Metadata (the default) or Object.
+// table returns the Table that kubectl prints. include selects each row's object: None, Metadata (the default) or Object.
 func (o *responder) table(k *kinds.Kind, items []*fsm.Object, meta metav1.ListMeta, version, include string) (*metav1.Table, error) {
 	t := &metav1.Table{ListMeta: meta, ColumnDefinitions: k.TableColumns(), Rows: make([]metav1.TableRow, 0, len(items))}
 	t.SetGroupVersionKind(schema.GroupVersionKind{Group: metav1.GroupName, Version: version, Kind: "Table"})

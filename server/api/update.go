@@ -58,7 +58,8 @@ func put(ctx context.Context, wr *writer, r *request, sent fsm.Value, manager st
 	return wr.createSent(ctx, r, sent, manager, dry)
 }
 
-// conditional refuses to replace what must not be replaced unseen. A patch is of the present object, so it may.
+// conditional refuses a PUT without a resourceVersion for a kind that requires one. A patch needs none, because it applies to
+// the current object.
 func conditional(r *request, body runtime.Object) error {
 	m, ok := body.(metav1.Object)
 	if !ok || !r.kind.RequiresResourceVersion || r.bodyGVK() != r.kind.GVK || m.GetResourceVersion() != "" {
@@ -76,7 +77,7 @@ func (r *request) newBody() runtime.Object {
 	return r.kind.New()
 }
 
-// replaced plans the change from old to what body says. body may be changed.
+// replaced plans the change from old to body. It may change body.
 func replaced(r *request, old *fsm.Object, body runtime.Object, track trackFields) (change, error) {
 	m, ok := body.(metav1.Object)
 	if !ok {
@@ -98,7 +99,7 @@ func replaced(r *request, old *fsm.Object, body runtime.Object, track trackField
 	return change{object: obj, remove: writepath.Removable(obj), operation: admission.Update, validate: writepath.ValidateUpdate}, nil
 }
 
-// replacedSub lets the subresource change a copy of the stored object; it validates what it changes.
+// replacedSub lets the subresource change a copy of the stored object. The subresource validates its own changes.
 func replacedSub(r *request, old *fsm.Object, body runtime.Object, track trackFields) (change, error) {
 	obj := old.Value.DeepCopyObject().(fsm.Value)
 	if m, ok := body.(metav1.Object); ok && r.sub.Meta != nil {

@@ -74,7 +74,7 @@ func (ws *watches) start(ctx context.Context, r *request, o storage.ListOptions)
 	return ws.store.Watch(ctx, r.scope(), o)
 }
 
-// inStream reports whether clients expect to be told of the error by an event of a watch that has begun.
+// inStream reports whether clients expect the error as an event of the watch, rather than as an HTTP status.
 func inStream(err error) bool {
 	var expired *storage.ExpiredError
 	var tooLarge *storage.TooLargeError
@@ -87,7 +87,7 @@ type streamed struct {
 	frames  *frameWriter
 }
 
-// run sends what happens until something fails, or ctx ends.
+// run sends events until an error occurs or ctx ends.
 func (s streamed) run(ctx context.Context) error {
 	if err := s.frames.flush(); err != nil { // the headers tell the client that it watches
 		return err
@@ -110,8 +110,8 @@ func (s streamed) run(ctx context.Context) error {
 	}
 }
 
-// breath is the least time between two sendings of one watch. What happens alone is told at once; of a storm of changes
-// several travel together, since to send one costs about as much as to send ten.
+// breath is the least time between two writes of one watch. A single event is sent at once. In a burst, events are batched,
+// because sending one costs about as much as sending ten.
 const breath = 5 * time.Millisecond
 
 func (s streamed) send(events ...storage.Event) error {

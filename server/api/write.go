@@ -26,7 +26,7 @@ type writer struct {
 	store    *storage.Store
 	admitter admitter
 	proposer proposer
-	// authz is asked about what a request turns out to be on the way: an apply that creates.
+	// authz authorizes the verb create when an apply finds no object.
 	authz  Authorizer
 	fields *managedfields.Tracker
 	now    func() time.Time
@@ -59,21 +59,20 @@ type change struct {
 	old fsm.Value
 	// remove deletes the object; object, if set, is the last state that watchers see.
 	remove bool
-	// operation is what admission is told.
+	// operation is passed to admission.
 	operation admission.Operation
-	// validate returns what is wrong with object after admission. May be nil.
+	// validate returns the errors of object after admission. May be nil.
 	validate validator
 }
 
-// outcome is what modify did.
+// outcome is the result of modify.
 type outcome struct {
 	object  *fsm.Object
 	removed bool
 }
 
-// modify reads the object, lets plan compute its next state and proposes that, under the precondition that nothing
-// changed meanwhile; if something did, it starts over. A refusal by plan that a stale view may have caused is
-// believed only after Linearize.
+// modify reads the object, lets plan compute its next state, and proposes that state under a precondition on the revision.
+// After a conflict it starts over. If a stale view may have caused plan's refusal, modify calls Linearize and tries once more.
 func (wr *writer) modify(ctx context.Context, r *request, key fsm.Key, dry bool, plan func(old *fsm.Object) (change, error)) (outcome, error) {
 	fresh := false
 	for range maxAttempts {
@@ -185,7 +184,7 @@ func operation(r *request, old *fsm.Object, c change) (fsm.Op, error) {
 	return writepath.UpdateOp(r.kind, old, c.object)
 }
 
-// preview is what a dry run shows of a change to old, which may be nil.
+// preview returns the object that a dry run answers with. old may be nil.
 func preview(old *fsm.Object, v fsm.Value) *fsm.Object {
 	if v == nil {
 		return old

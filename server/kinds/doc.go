@@ -1,4 +1,5 @@
-// Package kinds holds the registration of every API kind, one file each.
+// Package kinds holds the registration of every API kind, in a file named after the kind. A large kind has further files
+// with a similar prefix, such as jobstatus.go and jobvalidation.go. builtin.go lists the kinds.
 //
 // A Kind holds names, scope, defaults, validation, warnings, subresources, selectable fields, indexes and table columns.
 // Discovery, OpenAPI, the API handlers and the store's schema iterate the registry, and do not switch on kinds.

@@ -17,7 +17,7 @@ const (
 
 var basicNames = [basics]corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage}
 
-// What a pod that asks for nothing counts as when nodes are compared, or all such pods would go to one node.
+// When nodes are scored, a pod without requests counts as these amounts. Otherwise all such pods would go to one node.
 const (
 	modestCPU    = 100               // thousandths of a core
 	modestMemory = 200 * 1024 * 1024 // bytes
@@ -58,10 +58,10 @@ func amountsOf(list corev1.ResourceList) amounts {
 	return a
 }
 
-// requests is what the pod takes of a node.
+// requests returns the resources that the pod takes on a node.
 func requests(pod *corev1.Pod) amounts { return amountsOf(podrules.HeldRequests(pod)) }
 
-// weighed is what the pod counts for when nodes are compared: CPU and memory.
+// weighed returns the CPU and memory that the pod counts as when nodes are scored.
 func (a amounts) weighed() [2]int64 {
 	w := [2]int64{a.basic[cpu], a.basic[memory]}
 	if w[cpu] == 0 {

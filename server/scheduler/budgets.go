@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/pdb"
 )
 
-// disruptionBudgets tracks what the PodDisruptionBudgets allow during one plan. A victim is evicted only after the
+// disruptionBudgets tracks the disruptions that PodDisruptionBudgets allow during one plan. A victim is evicted only after the
 // charge to all its budgets is stored. A concurrent eviction makes that write fail, so no budget is overdrawn.
 type disruptionBudgets struct {
 	view  fsm.View
@@ -59,7 +59,7 @@ func (p *disruptionBudgets) in(namespace string) []*budget {
 // begin starts a search of its own.
 func (p *disruptionBudgets) begin() { p.taken = map[*budget]int32{} }
 
-// take reports whether the pod may be disrupted besides all those taken since begin, and counts it if so.
+// take reports whether the budgets allow this pod's disruption on top of the pods taken since begin. If so, it counts the pod.
 func (p *disruptionBudgets) take(pod *corev1.Pod) bool {
 	all := slices.DeleteFunc(p.of(pod), func(b *budget) bool { return !pdb.Costs(b.next, pod, p.now) })
 	for _, b := range all {

@@ -68,7 +68,7 @@ func load(v fsm.View) *clusterCache {
 	return cache
 }
 
-// setNamespace takes over what the view has of a namespace.
+// setNamespace updates the cached labels of a namespace from the view.
 func (cache *clusterCache) setNamespace(v fsm.View, k fsm.Key) event {
 	o, ok := v.Get(k)
 	old, known := cache.namespaces[k.Name]
@@ -84,7 +84,7 @@ func (cache *clusterCache) setNamespace(v fsm.View, k fsm.Key) event {
 	return namespaceChanged
 }
 
-// setNode takes over what the view has of a node, and of its pods if it is new.
+// setNode updates a node from the view. For a new node it also loads the node's pods.
 func (cache *clusterCache) setNode(v fsm.View, k fsm.Key) event {
 	o, ok := v.Get(k)
 	n := cache.nodes[k.Name]
@@ -140,7 +140,7 @@ func (cache *clusterCache) dropNode(n *node) {
 	cache.slots[n.slot], cache.rooms[n.slot], cache.spare = nil, room{}, append(cache.spare, n.slot)
 }
 
-// changeNode replaces a node's object and returns what about it is new to pods that wait.
+// changeNode replaces a node's object, and returns the events that may help pending pods.
 func (cache *clusterCache) changeNode(n *node, obj *corev1.Node) event {
 	if n.obj.ResourceVersion == obj.ResourceVersion {
 		return 0
@@ -194,7 +194,7 @@ func (cache *clusterCache) any(m marks) bool {
 	return false
 }
 
-// setPod takes over what the view has of a pod.
+// setPod updates a pod from the view. The cache holds only pods that are bound to a known node and have not ended.
 func (cache *clusterCache) setPod(v fsm.View, k fsm.Key) event {
 	p := cache.pods[podKey{Namespace: k.Namespace, Name: k.Name}]
 	var pod *corev1.Pod
@@ -253,7 +253,7 @@ func (cache *clusterCache) add(pod *corev1.Pod, on *node) *placed {
 	return p
 }
 
-// restore counts in again what was removed.
+// restore counts a pod in on its node. It undoes remove.
 func (cache *clusterCache) restore(p *placed) {
 	k := keyOf(p.pod)
 	cache.pods[k], p.on.pods[k] = p, p

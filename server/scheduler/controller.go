@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// mostChanges bounds what one plan writes: what travels in one proposal.
+	// mostChanges bounds the writes of one plan, which travel in one proposal.
 	mostChanges = 1000
 	// mostTried bounds how many pods one plan tries, so that the first are not kept waiting for the last.
 	mostTried = 500
-	// unbound is the value under which the index of pods by node finds those that have none.
+	// unbound is the key of pods without a node, in the index of pods by node.
 	unbound = ""
 	budgets = pdb.Resource
 )
@@ -26,7 +26,7 @@ const (
 // pass is the key whose one plan places all pods that wait.
 var pass = []fsm.Key{{Resource: "scheduler", Name: "pass"}}
 
-// New returns the scheduler. What it remembers belongs to the loop that runs it.
+// New returns the scheduler. Its state belongs to the loop that runs it.
 func New() controllers.Controller { return NewWithWebhooks(func() bool { return false }) }
 
 // NewWithWebhooks is New for a cluster in which bindings may call a webhook, while slowBindings reports true.
@@ -47,20 +47,20 @@ func NewWithWebhooks(slowBindings func() bool) controllers.Controller {
 	}
 }
 
-// scheduler is what one loop remembers from plan to plan.
+// scheduler is the state that one loop keeps from plan to plan.
 type scheduler struct {
 	profiles map[string]*Profile
 	cache    *clusterCache // nil until the first plan
 	queue    queue
 	changed  map[fsm.Key]bool  // since the last plan
 	happened event             // since pods were woken last
-	evicted  map[podKey]podKey // by the last plan: for whom each of the victims was to go
+	evicted  map[podKey]podKey // the last plan's victims, each with the pod that preempted it
 
 	slowBindings func() bool
 	bindings     map[fsm.Key]*binding // by pod
 }
 
-// begin forgets everything: a sweep tells it again.
+// begin resets the state. The next plan loads it from the view again.
 func (s *scheduler) begin() {
 	s.cache, s.queue, s.changed, s.happened, s.evicted = nil, newQueue(), map[fsm.Key]bool{}, 0, map[podKey]podKey{}
 	s.bindings = map[fsm.Key]*binding{}
@@ -95,7 +95,7 @@ func (s *scheduler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	for _, b := range r.budgets.changed() {
 		r.plan.UpdateStatus(budgets, b)
 	}
-	s.queue.wake(s.happened, now) // what was placed may help others that were tried before
+	s.queue.wake(s.happened, now) // a placed pod may help pods that were tried before it
 	if len(s.queue.active) > 0 {
 		r.plan.At(now.Add(time.Nanosecond))
 	} else if !s.queue.first.IsZero() {
@@ -139,7 +139,7 @@ func (r *round) catchUp() {
 	slices.SortFunc(r.nominated, func(a, b *placed) int { return compareKeys(keyOf(a.pod), keyOf(b.pod)) })
 }
 
-// read takes over what the view has under a key.
+// read updates the cache and the queue from the view's object at k, and returns the resulting events.
 func (r *round) read(k fsm.Key) event {
 	switch k.Resource {
 	case "namespaces":
@@ -158,7 +158,7 @@ func (r *round) read(k fsm.Key) event {
 	return r.state.cache.setPod(r.view, k)
 }
 
-// enqueue has a pod wait, or wait no more.
+// enqueue adds a pod to the queue if it needs a node, and removes it otherwise.
 func (r *round) enqueue(k fsm.Key) {
 	if o, ok := r.view.Get(k); ok {
 		pod := o.Value.(*corev1.Pod)

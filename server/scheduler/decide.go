@@ -12,10 +12,10 @@ import (
 // decision is where a pod goes, or why it goes nowhere.
 type decision struct {
 	on      *node          // nil if no node admits it
-	reasons map[string]int // how many nodes refuse it for what
-	wakes   event          // what could help
+	reasons map[string]int // the number of refusing nodes, by reason
+	wakes   event          // the events that could make the pod fit
 	soon    bool           // a write of this plan may help, so the pod needs no backoff
-	open    []int          // slots that refuse it for what is on them or near them, which preemption may change
+	open    []int          // slots that refuse the pod because of other pods, so preemption may help
 }
 
 // decide examines every node. nominated are pending pods of at least this pod's priority. They take room on their
@@ -47,7 +47,7 @@ func (cache *clusterCache) decide(pod *corev1.Pod, nominated []*placed, profile 
 	return decision{on: cache.slots[cache.pick(pod, slots, profile.scores, known)]}
 }
 
-// keep removes from the slots in place those that are not admitted.
+// keep filters the slots in place, and returns the admitted ones.
 func keep(slots []int, admits func(int) bool) []int {
 	n := 0
 	for _, slot := range slots {

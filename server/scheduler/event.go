@@ -8,17 +8,17 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 )
 
-// event is a set of things that happened. A pod that waits is looked at again only after one that could help it.
+// event is a set of changes in the cluster. A parked pod is tried again only after a change that could help it.
 type event uint
 
 const (
 	nodeAdded event = 1 << iota
 	nodeGone
-	nodeRoom   // what it has to give
+	nodeRoom   // a node's allocatable resources changed
 	nodeLabels // and so the domains that it is in
 	nodeTaints // and whether it takes pods at all
 	podAdded   // a pod was placed
-	podGone    // a pod gave back what it had, or a part of it
+	podGone    // a pod released some or all of its resources
 	podChanged // the labels of a placed pod, or that it is about to go
 	namespaceChanged
 	budgetChanged

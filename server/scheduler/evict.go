@@ -9,8 +9,8 @@ import (
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
-// preempt evicts pods of lower priority if that makes room for the pod. It returns the nominated node, or a message that
-// says why there is none.
+// preempt evicts pods of lower priority if that makes room for the pod. It returns the nominated node, or a message that says
+// why no node was found.
 func (r *round) preempt(pod *corev1.Pod, d *decision, nominated []*placed) (nodeName, message string) {
 	r.clearNomination(keyOf(pod))
 	if len(r.state.cache.order) == 0 {
@@ -55,13 +55,13 @@ func (r *round) emptying(pod *corev1.Pod) bool {
 	return false
 }
 
-// evict deletes the victims if all their budgets were charged before. Otherwise it charges them; that change of the
-// budgets, once it is written, is what has the pod tried again. It reports which of the two it did.
-func (r *round) evict(pod *corev1.Pod, o *candidate) (owing bool) {
+// evict deletes the victims if their budgets already record these disruptions. Otherwise it only charges the budgets, and
+// returns true. The write of a budget then wakes the pod, and its next attempt deletes the victims.
+func (r *round) evict(pod *corev1.Pod, o *candidate) (charged bool) {
 	for _, v := range o.victims {
-		owing = r.budgets.charge(v.pod) || owing
+		charged = r.budgets.charge(v.pod) || charged
 	}
-	if owing {
+	if charged {
 		return true
 	}
 	for _, v := range o.victims {
@@ -76,8 +76,8 @@ func (r *round) evict(pod *corev1.Pod, o *candidate) (owing bool) {
 	return false
 }
 
-// checkEvictions has a pod tried again if a victim stays: its deletion failed, as when it changed in the same moment, and
-// nothing else would tell.
+// checkEvictions retries a preempting pod if the deletion of its victim failed, for example on a conflict. No event would
+// wake the pod in that case.
 func (r *round) checkEvictions() {
 	for victim, by := range r.state.evicted {
 		o, there := r.view.Get(fsm.Key{Resource: "pods", Namespace: victim.Namespace, Name: victim.Name})

@@ -26,10 +26,10 @@ type check struct {
 	admits func(slot int) bool
 	// hopeless, unless nil, reports whether the node would fail even without any pods.
 	hopeless func(slot int) bool
-	// moved, unless nil, counts a pod in (1) or out (-1) that has come or gone since the check was prepared. All that have
-	// at one time are on one node, and only that node is asked about meanwhile.
+	// moved, unless nil, updates the check after a pod was added (1) or removed (-1). At any time all moved pods are on one
+	// node, and admits is called only for that node.
 	moved func(p *placed, n int32)
-	// why says for what reasons a node is not admitted, in Kubernetes' words.
+	// why returns the reasons for refusing a node, in Kubernetes' words.
 	why func(slot int) []string
 }
 

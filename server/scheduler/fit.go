@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
-// checkCordon is about nodes that take no pods.
+// checkCordon refuses nodes that are cordoned or being deleted. A toleration overrides only the cordon.
 func checkCordon(cache *clusterCache, pod *corev1.Pod) check {
 	ignored := &corev1.Taint{Key: corev1.TaintNodeUnschedulable, Effect: corev1.TaintEffectNoSchedule}
 	if !cache.any(cordoned) {
@@ -103,7 +103,7 @@ func hostPorts(pod *corev1.Pod) []hostPort {
 	return ports
 }
 
-// checkFit is about what a node has left. A pod that asks for none of a resource does not care how much is left of it.
+// checkFit admits nodes with enough free resources. It ignores resources that the pod does not request.
 func checkFit(cache *clusterCache, pod *corev1.Pod) check {
 	need := requests(pod)
 	return check{

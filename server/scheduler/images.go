@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Below the first no image is worth a thought; from the second on, for each container, a node could not be better.
+// A node with less than smallImages of the pod's images scores 0. With largeImages for each container, it scores best.
 const (
 	smallImages = 23 << 20   // bytes
 	largeImages = 1000 << 20 // bytes
@@ -15,7 +15,7 @@ const (
 // images knows by name where each image is: the sizes in bytes, by slot.
 type images map[string]map[int]int64
 
-// set replaces what a node had by what it has; nil is nothing.
+// set replaces the images of the node's old object with the images of its new one. Either object may be nil.
 func (im images) set(slot int, had, has *corev1.Node) {
 	if had != nil {
 		for _, i := range had.Status.Images {
@@ -39,8 +39,8 @@ func (im images) set(slot int, had, has *corev1.Node) {
 	}
 }
 
-// imageScore prefers nodes that have much of what the pod would have to pull. An image counts for less the fewer nodes
-// have it, or all pods of an image would crowd on the first node that pulled it.
+// imageScore prefers nodes that already have the pod's images, weighted by size. An image counts less the fewer nodes have it.
+// Otherwise all pods of an image would crowd on the first node that pulled it.
 func imageScore(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 	var found []map[int]int64
 	containers := len(pod.Spec.InitContainers) + len(pod.Spec.Containers)
@@ -65,7 +65,7 @@ func imageScore(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 	}
 }
 
-// fullName has a tag, as what nodes report.
+// fullName adds the tag latest to a name without a tag, because nodes report images with tags.
 func fullName(image string) string {
 	if strings.LastIndex(image, ":") <= strings.LastIndex(image, "/") {
 		return image + ":latest"

@@ -4,22 +4,23 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// node is a node and what the pods on it take.
+// node is a Node with its pods, and their host ports and extended resources.
 type node struct {
 	obj   *corev1.Node
 	slot  int // where it is in everything that is kept by slot
 	pods  map[podKey]*placed
-	more  map[corev1.ResourceName]int64 // free of what is no basic resource; it may be below zero
+	more  map[corev1.ResourceName]int64 // the free amounts of other than the basic resources; may be negative
 	ports map[hostPort]int              // how many pods have each
 }
 
-// room is what is looked at for every pod and every node. All rooms lie together in memory, which makes looking at
-// thousands of them cheap.
+// room holds the fields that are read for every pod and every node. All rooms are in one slice, so scanning thousands of them
+// is cheap.
 type room struct {
 	free  [basics]int64 // may be below zero: a node can shrink, and pods can be placed by others
 	pods  int32         // how many more pods
 	marks marks
-	// used and share are for scores: what counts as taken of CPU and memory, and one over all there is.
+	// used and share are for scores. used is the weighed CPU and memory of the pods, and share is 1 divided by the allocatable
+	// amount.
 	used  [2]int64
 	share [2]float64
 }
@@ -54,7 +55,7 @@ func marksOf(n *corev1.Node) marks {
 	return m
 }
 
-// empty is the node's room without any pod, and what it has of other resources.
+// empty returns the room of a node without pods, and its allocatable amounts of other than the basic resources.
 func empty(n *corev1.Node) (room, map[corev1.ResourceName]int64) {
 	all := amountsOf(n.Status.Allocatable)
 	r := room{free: all.basic, pods: int32(min(n.Status.Allocatable.Pods().Value(), 1<<30)), marks: marksOf(n)}

@@ -16,7 +16,7 @@ type podMatcher struct {
 	namespaces []string
 	wide       labels.Selector // also all namespaces that it selects; nil for none
 	pods       labels.Selector
-	owner      types.UID // instead of pods: all that this controller has made
+	owner      types.UID // if pods is nil: select the pods of this controller
 }
 
 // termOf returns the matcher for an affinity term of the pod.
@@ -50,7 +50,7 @@ func siblings(pod *corev1.Pod) (podMatcher, bool) {
 	return podMatcher{id: string(owner.UID), namespaces: []string{pod.Namespace}, owner: owner.UID}, true
 }
 
-// selector is nothing where the API has refused what was written.
+// selector converts a label selector. An invalid selector matches nothing.
 func selector(s *metav1.LabelSelector) labels.Selector {
 	sel, err := metav1.LabelSelectorAsSelector(s)
 	if err != nil {
@@ -85,7 +85,7 @@ func (t *podMatcher) matches(pod *corev1.Pod, namespaces map[string]labels.Set) 
 	return owner != nil && owner.UID == t.owner
 }
 
-// The terms of a pod, by what they do.
+// The functions below return a pod's affinity and anti-affinity terms.
 
 func required(pod *corev1.Pod) (affinity, antiAffinity []corev1.PodAffinityTerm) {
 	if a := pod.Spec.Affinity; a != nil {

@@ -29,7 +29,7 @@ type search struct {
 	nominated []*placed
 	budgets   *disruptionBudgets
 	victims   map[podKey]bool
-	checks    []check // made once, and told of every pod that is taken away or given back
+	checks    []check // prepared once, and updated for every pod that is removed or restored
 }
 
 // candidate is a node and the pods that would have to go from it, the most important first.
@@ -39,7 +39,7 @@ type candidate struct {
 	charges int // victims that are taken off budgets
 }
 
-// run returns the cheapest candidate among the slots. If there is none, it returns the reasons.
+// run returns the cheapest candidate among the slots. Without a candidate, it returns the reasons.
 func (s *search) run(open []int) (*candidate, map[string]int) {
 	for _, p := range s.nominated {
 		s.cache.restore(p)
@@ -84,8 +84,8 @@ func (s *search) turned(open []int, enough int) []int {
 	return slices.Concat(open[first:], open[:first])
 }
 
-// empty finds the pods that must go from a node: all that may are taken away, then as many as possible are given back,
-// the most important first.
+// empty finds the victims on a node. It removes all pods that may be preempted, and then restores as many as possible, the
+// most important first.
 func (s *search) empty(n *node) (*candidate, string) {
 	leaving, lower := s.lower(n)
 	if len(leaving)+len(lower) == 0 {
@@ -124,8 +124,8 @@ func (s *search) empty(n *node) (*candidate, string) {
 	return o, ""
 }
 
-// lower are the pods on the node that are less important: those that are leaving it anyway, and the others, the most
-// important first.
+// lower returns the node's pods of lower priority, the most important first. leaving has the pods that are already being
+// deleted or evicted.
 func (s *search) lower(n *node) (leaving, staying []*placed) {
 	for _, p := range n.pods {
 		switch {
@@ -141,7 +141,7 @@ func (s *search) lower(n *node) (leaving, staying []*placed) {
 	return leaving, staying
 }
 
-// allowed are those of the pods that budgets allow to go together. The least important are the first to ask.
+// allowed returns the pods whose budgets allow them to be evicted together. The least important pods use the budgets first.
 func (s *search) allowed(pods []*placed) []*placed {
 	s.budgets.begin()
 	var may []*placed
@@ -183,8 +183,9 @@ func started(pod *corev1.Pod) time.Time {
 	return pod.CreationTimestamp.Time
 }
 
-// cheaper compares what two nodes cost: fewer pods under a budget, then as Kubernetes does a lower highest priority, a
-// lower sum of priorities, fewer pods, and most important pods that have run for less long. Of equals the first wins.
+// cheaper reports whether a costs less than b. Fewer victims under a budget decide first. Then follow Kubernetes' criteria: a
+// lower highest priority, a lower sum of priorities, fewer victims, and a later start of the most important victims. It
+// returns false for equal costs.
 func cheaper(a, b *candidate) bool {
 	return cmp.Or(cmp.Compare(a.charges, b.charges), cmp.Compare(a.highest(), b.highest()), cmp.Compare(a.sum(), b.sum()),
 		cmp.Compare(len(a.victims), len(b.victims)), b.oldest().Compare(a.oldest())) < 0
@@ -197,7 +198,7 @@ func (o *candidate) highest() int64 {
 	return int64(priority(o.victims[0].pod))
 }
 
-// sum counts every pod for more than nothing, however low its priority is.
+// sum adds up the victims' priorities. Each is shifted to be at least 0, so a further victim never lowers the sum.
 func (o *candidate) sum() (total int64) {
 	for _, p := range o.victims {
 		total += int64(priority(p.pod)) + math.MaxInt32 + 1

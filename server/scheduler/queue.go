@@ -13,8 +13,7 @@ const (
 	// The backoff of an unschedulable pod starts at minBackoff and doubles up to maxBackoff.
 	minBackoff = time.Second
 	maxBackoff = 10 * time.Second
-	// longest is after what time a pod is tried again although nothing has happened that could help it, in case the
-	// table of what helps is wrong.
+	// longest is the time after which a parked pod is tried again without any event, in case a filter's wakes are incomplete.
 	longest = 5 * time.Minute
 )
 
@@ -25,7 +24,7 @@ type waiting struct {
 	pod      *corev1.Pod
 	attempts int
 	failed   time.Time // when it was tried last
-	wakes    event     // what could help, while it is parked
+	wakes    event     // the events that could help the parked pod
 	ready    time.Time // when it becomes active
 	active   bool
 	gone     bool // it waits no more; the heap may still have it
@@ -35,7 +34,7 @@ type waiting struct {
 type queue struct {
 	pods   map[podKey]*waiting
 	active activeHeap
-	idle   map[podKey]*waiting // those that are not active
+	idle   map[podKey]*waiting // the pods that are parked or in backoff
 	// nominated are the pods that have a nominatedNodeName.
 	nominated map[podKey]*corev1.Pod
 	first     time.Time // the earliest time at which an idle pod becomes active; zero for never
@@ -93,7 +92,7 @@ func (q *queue) activate(w *waiting) {
 	heap.Push(&q.active, w)
 }
 
-// take returns the first active pod; nil if there is none.
+// take removes and returns the first active pod, or nil.
 func (q *queue) take() *waiting {
 	for len(q.active) > 0 {
 		if w := heap.Pop(&q.active).(*waiting); !w.gone {
@@ -104,7 +103,7 @@ func (q *queue) take() *waiting {
 	return nil
 }
 
-// park has a pod that was tried in vain wait for an event.
+// park makes an unschedulable pod wait for one of the events in wakes.
 func (q *queue) park(w *waiting, wakes event, now time.Time) {
 	w.attempts++
 	w.failed, w.wakes = now, wakes
@@ -126,7 +125,7 @@ func (q *queue) at(w *waiting, t time.Time) {
 	}
 }
 
-// wake has the parked pods that the events could help tried again after their back-off.
+// wake starts the backoff of the parked pods that the events could help, and activates the pods whose time has come.
 func (q *queue) wake(what event, now time.Time) {
 	if what != 0 {
 		for _, w := range q.idle {

@@ -11,7 +11,7 @@ import (
 
 const gatedMessage = "Scheduling is blocked due to non-empty scheduling gates"
 
-// reportUnschedulable tells the user why the pod waits; it writes only when something about that is new.
+// reportUnschedulable tells the user why the pod is pending. It writes only if the message or the nominated node has changed.
 func (r *round) reportUnschedulable(pod *corev1.Pod, message, nominated string) {
 	if reported(pod, corev1.PodReasonUnschedulable, message) && pod.Status.NominatedNodeName == nominated {
 		return

@@ -44,7 +44,7 @@ var packing = []score{
 	{"InterPodAffinity", 2, false, podAffinityScore},
 }
 
-// scratch is what one decision after the other uses again.
+// scratch holds the buffers that successive decisions reuse.
 type scratch struct {
 	feasible []int
 	scores   []float64
@@ -222,7 +222,7 @@ func scoreSpreadings(all []spreading, strict bool) scoreFunc {
 	}
 }
 
-// reverse makes the lowest score best and keeps their proportions to the highest; what is below 0 becomes 0.
+// reverse makes the lowest score the best, and keeps the distances relative to the highest. Negative scores become 0.
 func reverse(scores []float64) {
 	low, high := math.Inf(1), 0.0
 	for _, value := range scores {

@@ -34,7 +34,7 @@ type weighted struct {
 // scoreCaches holds the caches of recent signatures.
 type scoreCaches struct {
 	by      map[string]*scoreCache
-	touched []int // slots on which something has changed
+	touched []int // slots whose pods have changed
 }
 
 // touch marks a node as changed for all caches.

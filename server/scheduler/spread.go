@@ -75,7 +75,7 @@ func (s *spreading) counted(slot int) bool {
 	return s.topology.of[slot] >= 0 && (s.eligible == nil || s.eligible(slot))
 }
 
-// move counts pods in or out of a domain, the only one that differs from what was prepared.
+// move adds n pods to the domain at. All other domains must still have their prepared counts.
 func (s *spreading) move(at, n int32) {
 	s.counts[at] += n
 	others := s.least[0]
@@ -112,7 +112,7 @@ func (cache *clusterCache) spreadings(pod *corev1.Pod, sort corev1.Unsatisfiable
 	return all
 }
 
-// eligible tells of which nodes the domains count; nil is all of them.
+// eligible returns a function that reports whether a node counts for the constraint. nil means that all nodes count.
 func (cache *clusterCache) eligible(pod *corev1.Pod, c *corev1.TopologySpreadConstraint, keys []*topology) func(slot int) bool {
 	chosen := cache.topologies.required(pod)
 	if c.NodeAffinityPolicy != nil && *c.NodeAffinityPolicy == corev1.NodeInclusionPolicyIgnore {

@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
-// mostSelections bounds how many selectors of nodes are remembered with what they select.
+// mostSelections bounds how many node selectors are cached with their results.
 const mostSelections = 256
 
 // topologyIndex indexes nodes by their labels: by topology domain, and by node selector.
@@ -22,8 +22,8 @@ func newTopologyIndex() topologyIndex {
 	return topologyIndex{nodes: map[int]*node{}, topologies: map[string]*topology{}, selections: map[string]*selection{}}
 }
 
-// topology is the domains that the values of one label make. Domains have numbers, from 0; that of a domain whose last node
-// has left is given away again, as nodes come and go for as long as there is a leader.
+// topology holds the domains of one label, which are its values. Domains are numbered from 0. The number of a domain without
+// nodes is reused, so the numbers stay small while nodes come and go.
 type topology struct {
 	key     string
 	of      []int32 // the domain of each slot; -1 if the node lacks the label
@@ -159,8 +159,8 @@ func (p *topologyIndex) term(t *corev1.NodeSelectorTerm) *selection {
 	return p.selection(identify(t), func(n *corev1.Node) bool { return nodeselector.MatchesTerm(n, t) })
 }
 
-// identify returns what is the same for equal values, and for no others. Values are parts of an object from the API,
-// which have an encoding.
+// identify returns a string that is equal exactly for equal values. The values must be encodable as JSON, as parts of API
+// objects are.
 func identify(values ...any) string {
 	id, err := json.Marshal(values)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // one node only, so the index spares a scan of all volumes for each node.
 type volumeCandidates struct {
 	reserved *corev1.PersistentVolume   // the claim gets this one or none
-	free     []*corev1.PersistentVolume // those with the least to spare first
+	free     []*corev1.PersistentVolume // the closest fit first
 	by       map[demand][]int           // indexes in free, ascending
 }
 
@@ -42,7 +42,7 @@ func demandOf(pv *corev1.PersistentVolume) demand {
 	return demand{}
 }
 
-// best is the volume that the claim gets on the node, besides those that are taken; nil if there is none.
+// best returns the volume that the claim gets on the node, or nil. It skips the volumes in taken.
 func (s *volumeCandidates) best(node *corev1.Node, taken []*corev1.PersistentVolume) *corev1.PersistentVolume {
 	if s.reserved != nil {
 		if volumeutil.Reachable(s.reserved, node) {

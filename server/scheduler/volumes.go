@@ -14,16 +14,16 @@ import (
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 )
 
-// volumes is what a pod's claims ask of its node.
+// volumes holds the demands of a pod's claims on its node.
 type volumes struct {
 	view fsm.View
 	// stop says why no node will do; empty if one may.
 	stop string
-	// made says that what is missing is a claim that a control loop makes at once.
+	// made means that the missing claim is an ephemeral volume's, which a controller creates at once.
 	made bool
 	// bound are the volumes that the pod has already.
 	bound []*corev1.PersistentVolume
-	// delayed are the claims that get theirs once the pod has a node, those that ask for most first.
+	// delayed are the claims that get their volumes once the pod has a node, the largest first.
 	delayed []*corev1.PersistentVolumeClaim
 	// candidates has an entry for each delayed claim.
 	candidates []volumeCandidates
@@ -105,7 +105,7 @@ func usedByAnother(v fsm.View, pod *corev1.Pod, claim string) bool {
 	return false
 }
 
-// brief reports whether the pod waits for what comes at once. It may be called on nil.
+// brief reports whether the pod waits only for an ephemeral volume's claim. It may be called on nil.
 func (s *volumes) brief() bool { return s != nil && s.made }
 
 func (s *volumes) add(c *corev1.PersistentVolumeClaim) {
@@ -123,7 +123,7 @@ func (s *volumes) add(c *corev1.PersistentVolumeClaim) {
 }
 
 func (s *volumes) findFree() {
-	var free []*corev1.PersistentVolume // few of all that there are
+	var free []*corev1.PersistentVolume // usually few of all volumes
 	for pv := range volumeutil.All(s.view) {
 		if pv.Spec.ClaimRef == nil || slices.ContainsFunc(s.delayed, func(c *corev1.PersistentVolumeClaim) bool { return volumeutil.Reserves(pv, c) }) {
 			free = append(free, pv)
@@ -148,8 +148,8 @@ func (s *volumes) refuse(node *corev1.Node) string {
 	return ""
 }
 
-// match finds a volume for each delayed claim on the node, nil for those whose volume is to be made. It reports whether
-// all of them can have one.
+// match returns a volume on the node for each delayed claim, or nil for a claim whose volume must be provisioned. It reports
+// whether every claim can get a volume.
 func (s *volumes) match(node *corev1.Node) ([]*corev1.PersistentVolume, bool) {
 	found := make([]*corev1.PersistentVolume, len(s.delayed))
 	for i, c := range s.delayed {
@@ -184,8 +184,8 @@ func allowed(class *storagev1.StorageClass, node *corev1.Node) bool {
 	})
 }
 
-// reserve asks for what the pod's claims still lack on the node, and reports whether the pod must wait for it. It is to be
-// bound only once it has all its volumes: another node could not have them. It may be called on nil.
+// reserve binds or requests volumes on the node for the pod's delayed claims, and reports whether the pod must wait for them.
+// The pod is bound only after it has all its volumes. reserve may be called on nil.
 func (s *volumes) reserve(p *controllers.Plan, node *corev1.Node) (wait bool) {
 	if s == nil || len(s.delayed) == 0 {
 		return false

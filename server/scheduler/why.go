@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// Explanation says what the scheduler makes of a pod, node by node.
+// Explanation is the scheduler's view of a pod, node by node.
 type Explanation struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -20,15 +20,15 @@ type Explanation struct {
 	Status string `json:"status"`
 	// Nodes has a verdict for each, by name. It is empty for a pod that the scheduler does not look at.
 	Nodes []Verdict `json:"nodes,omitempty"`
-	// Nearest is the node that misses the least, and Help what would make it take the pod.
+	// Nearest is the node that comes closest to admitting the pod. Help lists the changes that would make it fit.
 	Nearest string   `json:"nearest,omitempty"`
 	Help    []string `json:"help,omitempty"`
 }
 
-// Verdict is what keeps a pod from one node.
+// Verdict lists the reasons that keep a pod off one node.
 type Verdict struct {
 	Node string `json:"node"`
-	// Refusals are all that speak against the node; none means that it admits the pod.
+	// Refusals is empty if the node admits the pod.
 	Refusals []Refusal `json:"refusals,omitempty"`
 }
 
@@ -122,7 +122,7 @@ func (e *Explanation) near() {
 	}
 }
 
-// help says what would make the node pass the filter.
+// help returns advice that would make the node pass the filter.
 func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 	n := cache.slots[slot]
 	switch c.name {
@@ -146,7 +146,7 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 	return []string{strings.Join(c.why(slot), ", ")}
 }
 
-// lacks says how much of what the node has too little.
+// lacks returns advice for each resource that the node is short of, with the missing amount.
 func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 	need, r, n := requests(pod), &cache.rooms[slot], cache.slots[slot]
 	var help []string
