@@ -97,7 +97,8 @@ func (m *Manager) Admit(pod *corev1.Pod) (why, message string) {
 	if len(now) == 0 || oci.Critical(pod) {
 		return "", ""
 	}
-	if len(now) == 1 && now[0] == corev1.NodeMemoryPressure && (podrules.QOSClass(pod) != corev1.PodQOSBestEffort || toleratesMemoryPressure(pod)) {
+	if len(now) == 1 && now[0] == corev1.NodeMemoryPressure &&
+		(podrules.QOSClass(pod) != corev1.PodQOSBestEffort || toleratesMemoryPressure(pod)) {
 		return "", ""
 	}
 	return reason, fmt.Sprintf("The node had condition: %v. ", now)

@@ -26,7 +26,7 @@ const (
 	retry = 200 * time.Millisecond
 )
 
-// Config says what a Fence works with.
+// Config holds the inputs of a Fence.
 type Config struct {
 	// Name is the node's.
 	Name string
@@ -36,8 +36,8 @@ type Config struct {
 	UpdateNode func(context.Context, *corev1.Node) error
 	// Pod reads a pod from the API in the same way as Node.
 	Pod func(ctx context.Context, namespace, name string) (*corev1.Pod, error)
-	// Pods are those of this node, Nodes are all Nodes, and Cached is one Node or nil. They come from caches, which are
-	// complete once all of Synced are closed.
+	// Pods returns this node's pods, Nodes all Nodes, and Cached one Node or nil. They come from caches, which are complete
+	// once all of Synced are closed.
 	Pods   func() []*corev1.Pod
 	Nodes  func() []*corev1.Node
 	Cached func(name string) *corev1.Node
@@ -56,7 +56,7 @@ type Fence struct {
 	log    *slog.Logger
 	permit *permit
 
-	renewing sync.Mutex    // held while the shims are told
+	renewing sync.Mutex    // held while the shims get their deadlines
 	extended time.Duration // no pod dies before; guarded by renewing
 	// free are the pods that are known to have no time at which they die; guarded by renewing.
 	free map[types.UID]bool
@@ -107,8 +107,8 @@ func (f *Fence) check(ctx context.Context, pod *corev1.Pod) error {
 	return err
 }
 
-// Run renews what the node's pods were permitted, until ctx ends. They go on for as long as that was. Servers, witnesses
-// and shims each have a goroutine, so none waits for a silent other.
+// Run extends the deadlines of the node's pods until ctx ends. The pods then run until their last deadline. Servers, witnesses
+// and shims each have a goroutine, so a silent one delays no other.
 func (f *Fence) Run(ctx context.Context) {
 	if !client.AwaitAll(ctx, f.cfg.Synced...) {
 		return
@@ -145,7 +145,7 @@ func (f *Fence) whileFencing(ctx context.Context, period time.Duration, ask func
 	}
 }
 
-// renew tells each pod's shim what the latest permit means for the pod.
+// renew gives each pod's shim the deadline that follows from the latest permit.
 func (f *Fence) renew(ctx context.Context) {
 	f.renewing.Lock()
 	defer f.renewing.Unlock()
@@ -184,7 +184,7 @@ func (f *Fence) Extend(ctx context.Context, began, downtime time.Duration) {
 	f.tell(ctx, until)
 }
 
-// tell calls all shims at once, so that one that hangs keeps nobody waiting, and returns the pods that know.
+// tell calls all shims concurrently, so a hanging shim delays no other. It returns the pods whose shims got their deadline.
 func (f *Fence) tell(ctx context.Context, until map[*corev1.Pod]time.Duration) []*corev1.Pod {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()

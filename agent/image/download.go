@@ -24,8 +24,8 @@ const (
 	headway = 1 << 20
 )
 
-// download is a blob as a stream. A connection that breaks or stalls is followed by one that goes on where it ended.
-// It belongs to one goroutine.
+// download is a blob as a stream. If a connection breaks or stalls, the next one resumes at the same offset. A download
+// belongs to one goroutine.
 type download struct {
 	ctx   context.Context
 	fetch *fetch
@@ -73,7 +73,7 @@ func (d *download) receive(p []byte) (int, error) {
 	return 0, err
 }
 
-// pause waits before the next connection, or gives the error if there is none.
+// pause waits before the next connection. It returns an error if the download must not be tried again.
 func (d *download) pause(err error) error {
 	err = errors.Join(err, d.Close())
 	if d.ctx.Err() != nil {
@@ -90,7 +90,7 @@ func (d *download) pause(err error) error {
 	return rest(d.ctx, d.fetch.store.opts.RetryDelay<<(d.failed-1))
 }
 
-// connect asks for what is still missing, unless there is a connection.
+// connect requests the rest of the blob, unless a connection is open.
 func (d *download) connect() error {
 	if d.body != nil {
 		return nil
@@ -122,7 +122,8 @@ func (d *download) connect() error {
 	return nil
 }
 
-// align skips what is known already, for a registry that knows no ranges.
+// align checks that the response starts at the current offset. If the registry ignored the range, align skips the bytes
+// already read.
 func (d *download) align(resp *http.Response) error {
 	if resp.StatusCode == http.StatusOK {
 		_, err := io.CopyN(io.Discard, resp.Body, d.read)
@@ -178,7 +179,7 @@ func (c *connection) Close() error {
 	return nil
 }
 
-// insist repeats what found corrupt content: that may have been the network's doing.
+// insist repeats try while it fails with ErrCorrupt, because the network may have damaged the content.
 func insist(ctx context.Context, times int, delay time.Duration, try func() error) error {
 	for n := 1; ; n++ {
 		err := try()

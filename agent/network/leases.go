@@ -23,7 +23,7 @@ type leases struct {
 	state  leaseFile
 }
 
-// leaseFile is what stands on the disk.
+// leaseFile is the record of addresses on the disk.
 type leaseFile struct {
 	// Last is the address given out last; the search for the next begins behind it.
 	Last netip.Addr            `json:"last"`
@@ -52,7 +52,7 @@ func openLeases(dir string, prefix netip.Prefix, podsAttached bool) (*leases, er
 	return l, nil
 }
 
-// take gives the pod its address: the one that it has, or the next free one behind the last given out.
+// take returns the pod's address. A new pod gets the next free address after the last one given out.
 func (l *leases) take(uid string) (netip.Addr, error) {
 	if a, ok := l.state.Pods[uid]; ok {
 		return a, nil

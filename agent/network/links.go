@@ -78,9 +78,9 @@ func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addr
 	return nil
 }
 
-// awaitCarrier waits until a raised link sends. Both ends of a pair are up at once, but the kernel lets the one
-// raised first send a moment later, and drops what it is given before: the pod's first answer would be lost and
-// its peer would wait a second to ask again. In newer kernels the question itself brings the link there.
+// awaitCarrier waits until a raised link can send. Both ends of a pair are up at once, but the end that was raised first drops
+// packets for a moment. The pod's first answer would be lost, and its peer would retry after a second. In newer kernels,
+// querying the link ends that moment.
 func awaitCarrier(ctx context.Context, h *netlink.Handle, name string) error {
 	return poll(ctx, name, func() (bool, error) {
 		link, err := h.LinkByName(name)
@@ -112,7 +112,7 @@ func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle) (net
 		if paired(old, pod) {
 			return old, nil
 		}
-		// The pod's sandbox was made anew; the old pair leads to one that ends.
+		// The pod's sandbox was made anew, and the old pair leads to the old sandbox.
 		err = l.node.nl.LinkDel(old)
 	}
 	if err := ignore(err); err != nil {
@@ -138,7 +138,7 @@ func paired(node netlink.Link, pod *netlink.Handle) bool {
 		end.Attrs().Index == node.Attrs().ParentIndex && end.Attrs().ParentIndex == node.Attrs().Index
 }
 
-// mtu is what fits into the uplink, with room for VXLAN's headers where there may be any.
+// mtu returns the uplink's MTU, less the headers of VXLAN or WireGuard if they may be used.
 func (l *links) mtu() (int, error) {
 	const ethernet = 1500
 	up, err := l.node.uplink(l.node.ips[0])

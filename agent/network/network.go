@@ -49,7 +49,7 @@ func Setup(ctx context.Context, cfg Config, log *slog.Logger) (*Network, error) 
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
 		return nil, fmt.Errorf("network: make the state folder: %w", err)
 	}
-	// What is opened and what is prepared must be the same namespace.
+	// The thread is locked, so that the namespace that is opened is also the namespace that is prepared.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	node, err := openNode(cfg.NodeIPs)

@@ -31,8 +31,8 @@ var routingGroups = map[int][]int{
 	unix.AF_INET6: {unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV6_RULE, unix.RTNLGRP_IPV6_NETCONF},
 }
 
-// Run keeps the node's network working until ctx ends. It restores what other programs remove, opens other firewalls
-// and probes the peers. It fails only at its start, and must have returned before Close.
+// Run keeps the node's network working until ctx ends. It restores the configuration if other programs remove it, opens other
+// firewalls and probes the peers. It fails only at its start, and must have returned before Close.
 func (n *Network) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()

@@ -23,7 +23,7 @@ var nodes = corev1.SchemeGroupVersion.WithResource("nodes")
 const (
 	// retryPause is the pause after a failed write.
 	retryPause = 500 * time.Millisecond
-	// lookInterval is how often the node looks at what it has: disks and huge pages may grow.
+	// lookInterval is how often the node's capacity is measured, because disks and huge pages may grow.
 	lookInterval = 10 * time.Second
 )
 
@@ -36,13 +36,13 @@ type Config struct {
 	Version    string
 	// Annotations that the Node has besides others. An empty value removes its key.
 	Annotations map[string]string
-	// Allocatable is what pods may take of a capacity; nil means all.
+	// Allocatable returns the part of a capacity that pods may use; nil means all of it.
 	Allocatable func(capacity corev1.ResourceList) corev1.ResourceList
 	// Health is how the node is; nil means well.
 	Health func() Health
 }
 
-// API is what the registrar asks of the cluster. *client.Client implements it through Via.
+// API holds the registrar's calls to the cluster. *client.Client implements it through Via.
 type API interface {
 	Get(ctx context.Context, name string) (*corev1.Node, error)
 	Create(ctx context.Context, node *corev1.Node) error
@@ -179,7 +179,7 @@ func (r *Registrar) differs(n *corev1.Node, images []corev1.ContainerImage) bool
 	return !equality.Semantic.DeepEqual(n.Status, next.Status)
 }
 
-// report writes the status. A Node that somebody deleted while the agent lives is registered anew.
+// report writes the status. If the Node was deleted while the agent runs, it is registered again.
 func (r *Registrar) report(ctx context.Context, images []corev1.ContainerImage) error {
 	n, err := r.ensure(ctx)
 	if err != nil {
@@ -196,7 +196,7 @@ func (r *Registrar) report(ctx context.Context, images []corev1.ContainerImage) 
 	return r.api.UpdateStatus(ctx, n)
 }
 
-// fill sets what the agent knows; conditions that others set stay.
+// fill sets the agent's fields of the status. Conditions of other writers stay.
 func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 	capacity, err := Capacity(r.cfg.DataDir)
 	if err != nil {

@@ -92,7 +92,7 @@ func (m *Manager) MemoryAvailable() (bytes int64, ok bool) {
 	return max(m.cfg.MemoryLimit-int64(usage.WorkingSet), 0), err == nil
 }
 
-// hugepageSizes are those that the node can limit, as the kernel's cgroups name them.
+// hugepageSizes returns the page sizes that the node can limit, as the kernel's cgroups name them.
 func hugepageSizes() []string {
 	if !cgroup.Limits("hugetlb") {
 		return nil

@@ -28,7 +28,7 @@ type Manager struct {
 	oomFloor int
 	// capabilities that containers can be given, as a mask.
 	capabilities uint64
-	// sysctls and appArmor are what pods may ask of the kernel.
+	// sysctls and appArmor decide which sysctls and AppArmor profiles pods may use.
 	sysctls  oci.Sysctls
 	appArmor oci.AppArmor
 	// pages are the sizes of huge pages that containers are limited in.
@@ -63,7 +63,7 @@ func New(cfg Config, parts Parts, log *slog.Logger) *Manager {
 	return m
 }
 
-// Sync tells that something in the desired set may have changed. It is cheap and does not block.
+// Sync signals that the set of desired pods may have changed. It is cheap and does not block.
 func (m *Manager) Sync() {
 	select {
 	case m.kick <- struct{}{}:
@@ -112,7 +112,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
-// restore reads what the pods of an earlier agent hold, before a new pod can get any of it.
+// restore reads the user ranges and admissions of an earlier agent's pods, before a new pod can take them.
 func (m *Manager) restore(known []types.UID) {
 	for _, uid := range known {
 		if rec, err := readRecord(podDir(m.cfg.DataDir, uid)); err == nil && rec != nil {
@@ -136,7 +136,7 @@ func (m *Manager) takeUp(ctx context.Context, group *sync.WaitGroup, known []typ
 	m.allocations.markComplete()
 }
 
-// onDisk lists the pods that have left something on this node.
+// onDisk lists the pods that have a folder on this node.
 func (m *Manager) onDisk() ([]types.UID, error) {
 	seen := map[types.UID]bool{}
 	var out []types.UID
@@ -172,7 +172,7 @@ func (m *Manager) desired() map[types.UID]*corev1.Pod {
 	return out
 }
 
-// reconcile gives every desired pod a worker, and tells each worker what is desired of it.
+// reconcile gives every desired pod a worker, and passes each worker the current version of its pod.
 func (m *Manager) reconcile(ctx context.Context, group *sync.WaitGroup) {
 	desired := m.desired()
 	m.cgroups.apply(desired)

@@ -53,7 +53,7 @@ type pullState struct {
 	fresh          *image.Image // pulled for the next attempt
 }
 
-// state begins anew with another image: what became of the last one says nothing of it.
+// state returns the container's pull state. A changed image gets a new state, without the old image's backoff.
 func (p *puller) state(container, ref string) *pullState {
 	s := p.states[container]
 	if s == nil || s.ref != ref {
@@ -71,7 +71,7 @@ func (p *puller) used(container string) {
 	}
 }
 
-// need gives the image for a container's next attempt; or what the container waits for, and for how long.
+// need returns the image for a container's next attempt. Without an image, it returns the waiting state and the time to wait.
 func (p *puller) need(ctx context.Context, pod *corev1.Pod, c *corev1.Container) (*image.Image, *corev1.ContainerStateWaiting, time.Duration) {
 	state := p.state(c.Name, c.Image)
 	p.collect(c, state)
@@ -130,14 +130,15 @@ func (p *puller) present(c *corev1.Container, auth credentials) *image.Image {
 	return nil
 }
 
-// absent says that there is no image for a container that is never to pull one. Whether others have it is not told.
+// absent returns the waiting state of a container with the pull policy Never and no usable image. It does not reveal whether
+// other pods have the image.
 func (p *puller) absent(c *corev1.Container) *corev1.ContainerStateWaiting {
 	message := fmt.Sprintf("Container image %q is not present with pull policy of Never", c.Image)
 	p.event(c.Name, corev1.EventTypeWarning, "ErrImageNeverPull", message)
 	return waitFor("ErrImageNeverPull", message)
 }
 
-// collect takes over what a pull for the container has brought.
+// collect moves the result of the container's finished pull into state.
 func (p *puller) collect(c *corev1.Container, state *pullState) {
 	if p.current == nil || p.current.container != c.Name {
 		return
@@ -188,7 +189,7 @@ func waitFor(reason, message string) *corev1.ContainerStateWaiting {
 	return &corev1.ContainerStateWaiting{Reason: reason, Message: message}
 }
 
-// imageID names what a container runs, by its digest in a registry if it came from one.
+// imageID names a container's image, by its digest in a registry if it came from one.
 func imageID(img image.Image) string {
 	for _, name := range img.Names {
 		if strings.Contains(name, "@") {

@@ -31,7 +31,7 @@ type sandbox struct {
 	prepared bool          // the files were made
 }
 
-// up makes what is missing of the sandbox.
+// up creates the missing parts of the sandbox.
 func (box *sandbox) up(ctx context.Context, pod *corev1.Pod) error {
 	if box.shim == nil {
 		if err := box.startShim(ctx, pod); err != nil {
@@ -115,7 +115,7 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 	return err
 }
 
-// observe takes over what the shim knows, and finds out when it has died.
+// observe copies the shim's state into the pod's facts, and detects a dead shim.
 func (box *sandbox) observe(ctx context.Context) error {
 	if box.shim == nil {
 		return nil

@@ -68,7 +68,8 @@ func (t *terminator) applyEviction(pod *corev1.Pod) error {
 		return nil
 	}
 	t.state.rec.Grace = &v.grace
-	if facts := &t.state.rec.Facts; pod != nil && t.state.rec.Stage == syncing && facts.Failure == nil && !podrules.HasEnded(pod) && !facts.Complete(pod) {
+	if facts := &t.state.rec.Facts; pod != nil && t.state.rec.Stage == syncing && facts.Failure == nil &&
+		!podrules.HasEnded(pod) && !facts.Complete(pod) {
 		facts.Failure = &v.why
 		t.state.event("", corev1.EventTypeWarning, v.why.Reason, v.why.Message)
 	}
@@ -198,7 +199,7 @@ type containerKiller struct {
 // killProgress records how far the termination of one container has come.
 type killProgress struct {
 	hook     *hookRun  // preStop; nil if there is none
-	hookOver bool      // nobody waits for the hook any more
+	hookOver bool      // the worker no longer waits for the hook
 	signaled time.Time // zero before
 	killed   bool
 }

@@ -67,7 +67,7 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 	}
 }
 
-// update says what is desired of the pod now; nil if nothing is.
+// update passes the worker the current version of its pod. nil means that the pod is gone.
 func (w *worker) update(pod *corev1.Pod) {
 	w.state.mu.Lock()
 	changed := w.state.gone != (pod == nil) || pod != nil && pod != w.state.pod
@@ -194,7 +194,7 @@ func (w *worker) syncPod(ctx context.Context, pod *corev1.Pod, gone bool, shimEr
 	return min(wait, untilDeadline), err
 }
 
-// recover reads what an earlier agent knew, and finds the pod's shim.
+// recover reads the record that an earlier agent left, and finds the pod's shim.
 func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error {
 	rec, err := readRecord(w.state.data)
 	if err != nil {

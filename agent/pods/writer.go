@@ -17,8 +17,8 @@ import (
 // statusTimeout bounds one write of a status.
 const statusTimeout = 15 * time.Second
 
-// firstWait is how long the first status of a pod waits for one that says more. A pod that starts in less is written once,
-// and its clients see it run without waiting for that they see it start.
+// firstWait is how long a pod's first status is held back for a later one. A pod that starts within this time needs only one
+// write, so its clients see it run sooner.
 const firstWait = 200 * time.Millisecond
 
 // statusWriter keeps the API's copy of one pod's status equal to the node's view. Writes happen on its own
@@ -34,12 +34,12 @@ type statusWriter struct {
 	mu       sync.Mutex
 	seen     *corev1.Pod       // the cache's copy; guarded by mu
 	want     *corev1.PodStatus // nil until the first set; guarded by mu
-	written  *corev1.Pod       // what the API answered to the last write; guarded by mu
+	written  *corev1.Pod       // the API's answer to the last write; guarded by mu
 	writtenN string            // the resourceVersion of seen at that write; guarded by mu
 	gone     bool              // the API no longer has the pod; guarded by mu
 }
 
-// set says what the status should be, and what the cache holds.
+// set passes the writer the pod as the cache has it, and the wanted status.
 func (s *statusWriter) set(seen *corev1.Pod, want corev1.PodStatus) {
 	s.mu.Lock()
 	_, before := s.next()
@@ -53,7 +53,7 @@ func (s *statusWriter) set(seen *corev1.Pod, want corev1.PodStatus) {
 		default:
 		}
 	case before:
-		s.settled() // the cache has what was to be written: the worker may be waiting for that
+		s.settled() // the cache now has the wanted status, and the worker may be waiting for that
 	}
 }
 
@@ -65,7 +65,7 @@ func (s *statusWriter) done() bool {
 	return !todo
 }
 
-// next gives the object to write, if there is something to write. s.mu is held.
+// next returns the pod with its new status, or false if no write is needed. s.mu is held.
 func (s *statusWriter) next() (*corev1.Pod, bool) {
 	if s.want == nil || s.gone {
 		return nil, false
@@ -140,7 +140,7 @@ func (s *statusWriter) write(ctx context.Context, seen, pod *corev1.Pod) error {
 		s.gone = true
 		return nil
 	case apierrors.IsConflict(err):
-		s.written = nil // somebody else wrote; the cache will tell
+		s.written = nil // another client wrote; the cache will deliver that version
 	default:
 		s.log.Warn("status is not written; it is tried again", "error", err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// What is told, in the kubelet's words.
+// The reasons and messages, in the kubelet's words.
 const (
 	notReady        = "node is shutting down"
 	refusedReason   = "NodeShutdown"
@@ -24,8 +24,8 @@ const (
 	terminatedWords = "Pod was terminated in response to imminent node shutdown."
 )
 
-// telling is the part of a group's time that is kept for what follows the end of its last container: releasing what the
-// pod held, and telling the API.
+// telling is the part of a group's time that is reserved for the work after its last container has ended: releasing the pod's
+// resources, and writing its status.
 const telling = 2 * time.Second
 
 // Periods are how long a shutdown may take.
@@ -34,7 +34,7 @@ type Periods struct {
 	All, Critical time.Duration
 }
 
-// Check says what is wrong with the periods.
+// Check returns an error if the periods are invalid.
 func (p Periods) Check() error {
 	if p.All < 0 || p.Critical < 0 || p.Critical > p.All {
 		return errors.New("--shutdown-grace-period-critical-pods is a part of --shutdown-grace-period, and cannot be longer")
@@ -42,24 +42,24 @@ func (p Periods) Check() error {
 	return nil
 }
 
-// Pods are those that run on the node.
+// Pods controls the pods that run on the node.
 type Pods interface {
 	// End ends a pod; the channel is closed when it has ended and the API knows.
 	End(uid types.UID, why status.Failure, grace time.Duration) <-chan struct{}
 }
 
-// Parts are what a Manager works with; they are used from Run on.
+// Parts are the inputs of a Manager; they are used from Run on.
 type Parts struct {
 	Pods func() Pods
 	// List gives the pods that are to run on the node.
 	List func() []*corev1.Pod
-	// Event tells something about the Node.
+	// Event records an Event about the Node.
 	Event func(kind, reason, message string)
 	// Changed is called when NotReady has changed.
 	Changed func()
 }
 
-// Manager ends all pods of a node when it is told to.
+// Manager ends all pods of a node before the node shuts down.
 type Manager struct {
 	periods Periods
 	parts   Parts
@@ -89,7 +89,7 @@ func (m *Manager) Begin() <-chan struct{} {
 	return m.done
 }
 
-// CallOff lets the node take pods again. Those that have been ended stay so.
+// CallOff lets the node admit pods again. Pods that have already ended are not restarted.
 func (m *Manager) CallOff() {
 	m.mu.Lock()
 	was := m.done != nil

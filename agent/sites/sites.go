@@ -35,7 +35,7 @@ type API interface {
 	Do(ctx context.Context, r client.Request, out any) error
 }
 
-// Config is what the sites need of the agent.
+// Config holds the inputs that the agent gives the sites.
 type Config struct {
 	NodeName string
 	API      API

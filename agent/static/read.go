@@ -110,7 +110,7 @@ func complete(pod *corev1.Pod, data []byte, path, node string) {
 	podrules.DefaultPod(&pod.Spec)
 }
 
-// check finds what would not be a pod in the API either, as far as the node depends on it.
+// check repeats the parts of the API's validation on which the node depends.
 func check(pod *corev1.Pod) error {
 	for _, name := range []string{pod.Name, pod.Namespace} {
 		if msgs := validation.IsDNS1123Subdomain(name); len(msgs) > 0 {
@@ -138,7 +138,7 @@ func check(pod *corev1.Pod) error {
 	return nil
 }
 
-// reference names what a pod needs from the API, or nothing.
+// reference names a resource of the API that the pod refers to, or returns "".
 func reference(pod *corev1.Pod) string {
 	switch {
 	case pod.Spec.ServiceAccountName != "" || pod.Spec.DeprecatedServiceAccount != "":

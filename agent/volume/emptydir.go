@@ -45,7 +45,8 @@ func makeEmptyDir(dir string, v *corev1.EmptyDirVolumeSource, pod *corev1.Pod) e
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return err
 	}
-	// Without any rights a folder is not finished: the agent may die before the end. What containers changed stays.
+	// Mode 0 marks an unfinished folder, in case the agent dies before the last step. A finished folder keeps its mode, which
+	// containers may have changed.
 	if err := os.Mkdir(dir, 0); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}

@@ -33,8 +33,8 @@ type step struct {
 
 type plan struct {
 	steps    []step
-	kept     []string // what stays, with the reason
-	refusals []string // what only --force overrides
+	kept     []string // the things that stay, each with its reason
+	refusals []string // objections that only --force overrides
 }
 
 // add adds a step, unless it has no items.

@@ -142,8 +142,7 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 	}
 }
 
-// follow lists if need be and watches until the watch ends, which is an error. progress tells whether the watch told
-// anything.
+// follow lists if necessary, and watches until the watch ends, which is an error. progress reports whether any event arrived.
 func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 	if c.revision == "" {
 		if err := c.list(ctx); err != nil {
@@ -249,7 +248,7 @@ func (c *Cache[T, P]) apply(kind string, raw json.RawMessage) error {
 	return nil
 }
 
-// kindsOfEvents are those that carry an object.
+// kindsOfEvents are the event types that carry an object.
 var kindsOfEvents = []string{"ADDED", "MODIFIED", "DELETED", "BOOKMARK"}
 
 // maxEvent bounds one event of a watch, in bytes.

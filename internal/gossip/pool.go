@@ -48,7 +48,7 @@ const keySize = 32
 type Config struct {
 	// Name is unique in the cluster: the role and the node's name, for example "agent/worker-1".
 	Name string
-	// Address is what the others reach this member at; Port is ports.Gossip if zero.
+	// Address is where other members reach this member; Port is ports.Gossip if zero.
 	Address string
 	Port    int
 	// Key encrypts everything: 32 bytes.
@@ -69,7 +69,7 @@ type Pool struct {
 	questions     sync.Map // the channel of each open Confirm, by its ID
 
 	mu      sync.Mutex
-	alive   map[string]string // addresses by name; the library changes those of its own list while it is read
+	alive   map[string]string // addresses by name; a copy, because the library changes its own list while it is read
 	last    map[string]string // the last address of every member that has been alive
 	changed chan struct{}     // closed and replaced at every change
 }
@@ -121,7 +121,7 @@ func (p *Pool) Run(ctx context.Context, known func() []string) {
 	}
 }
 
-// join asks several at once: one that is dead takes joinTimeout, and must keep nobody else waiting.
+// join contacts several addresses at once, because a dead one takes joinTimeout and must not delay the others.
 func (p *Pool) join(ctx context.Context, addresses []string) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -141,7 +141,7 @@ func (p *Pool) join(ctx context.Context, addresses []string) {
 	}
 }
 
-// missing returns those of the known addresses, completed by the port, at which no member is.
+// missing returns the known addresses that no live member has. An address without a port gets the pool's port.
 func (p *Pool) missing(known []string) []string {
 	here := map[string]bool{}
 	p.mu.Lock()

@@ -52,23 +52,23 @@ type Request struct {
 	CSR     []byte `json:"csr"`
 }
 
-// Grant is what a node gets.
+// Grant is the answer to a successful join.
 type Grant struct {
 	Certificate []byte `json:"certificate"`
 	GossipKey   []byte `json:"gossipKey"`
-	// KeyRing is for servers only: the keys with which they encrypt what they keep.
+	// KeyRing is for servers only. It has the keys that encrypt their stored data.
 	KeyRing *encryption.Ring `json:"keyRing,omitempty"`
 	// Servers are the base URLs of all servers, at the time of joining.
 	Servers []string `json:"servers"`
 	Cluster Cluster  `json:"cluster"`
 }
 
-// Renewal is a certificate in the place of the one that an agent has shown; its request is a PEM signing request.
+// Renewal has the certificate that replaces an agent's current one. Its request is a PEM signing request.
 type Renewal struct {
 	Certificate []byte `json:"certificate"`
 }
 
-// Cluster is what all nodes of a cluster must agree on. It is decided when the cluster begins.
+// Cluster holds the settings that all nodes of a cluster share. They are fixed when the cluster is created.
 type Cluster struct {
 	ClusterCIDR netip.Prefix `json:"clusterCIDR"`
 	ServiceCIDR netip.Prefix `json:"serviceCIDR"`
@@ -146,7 +146,7 @@ func joinAt(ctx context.Context, server string, token pki.Token, name, address s
 	if err != nil {
 		return id, g, err
 	}
-	// An agent's certificate, which may name any address, must not be enough to be told the secret.
+	// Only a server may get the secret. An agent's certificate may name any address, and must not pass.
 	trusted := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: pool, VerifyConnection: pki.OnlyServers}
 	answer, err := call(ctx, trusted, http.MethodPost, server+PathJoin, body)
 	if err != nil {
@@ -163,8 +163,8 @@ func joinAt(ctx context.Context, server string, token pki.Token, name, address s
 	return id, g, nil
 }
 
-// fetchAuthority gets the CA certificate from a server that is not yet trusted; the fingerprint is what is trusted, so
-// nothing but the certificate that has it is returned.
+// fetchAuthority gets the CA certificate from a server that is not yet trusted. It returns the certificate only if it has the
+// given fingerprint.
 func fetchAuthority(ctx context.Context, server, fingerprint string) (*x509.Certificate, error) {
 	untrusted := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true} //nolint:gosec // compared below
 	data, err := call(ctx, untrusted, http.MethodGet, server+PathCA, nil)

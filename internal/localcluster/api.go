@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// API is what this package asks the servers.
+// API holds this package's calls to the servers.
 type API interface {
 	// ReadyNodes tells, for every Node by name, whether its Ready condition is true.
 	ReadyNodes(ctx context.Context) (map[string]bool, error)

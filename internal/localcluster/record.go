@@ -49,7 +49,7 @@ type hostRecord struct {
 	Command []string `json:"command"`
 }
 
-// plan says what a cluster with these options consists of.
+// plan returns the record of a new cluster with these options.
 func plan(o Options, dir string, index int, subnet netip.Prefix) record {
 	r := record{
 		Version:    recordVersion,

@@ -12,8 +12,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// Renewal: a certificate is replaced when about two thirds of its life are over, which leaves months for a cluster that is
-// switched off or a fault that somebody has to notice. Nodes that joined together do not come back together.
+// A certificate is renewed after about two thirds of its life. That leaves months for a cluster that is switched off, or for
+// an operator to notice a fault. Nodes that joined together do not renew together.
 const (
 	renewalPart   = 2.0 / 3
 	renewalSpread = 1.0 / 10
@@ -21,8 +21,8 @@ const (
 	renewalRetry  = 10 * time.Minute
 )
 
-// Holder is the identity of a running node. Its connections use the newest certificate; those that are there already keep
-// the one that they began with. Its methods may be called by any goroutine; Keep by one.
+// Holder is the identity of a running node. New connections use the newest certificate, and open connections keep theirs. Any
+// goroutine may call its methods, but only one may call Keep.
 type Holder struct {
 	identity atomic.Pointer[Identity]
 	cert     atomic.Pointer[tls.Certificate]
@@ -34,7 +34,7 @@ func NewHolder(id Identity) (*Holder, error) {
 	return h, h.replace(id)
 }
 
-// Identity is what the node shows to its peers now.
+// Identity returns the node's current identity.
 func (h *Holder) Identity() Identity { return *h.identity.Load() }
 
 func (h *Holder) replace(id Identity) error {
@@ -47,7 +47,7 @@ func (h *Holder) replace(id Identity) error {
 	return nil
 }
 
-// ServerTLS, ClientTLS and PeerTLS are those of the identity, whose certificate may change meanwhile.
+// ServerTLS, ClientTLS and PeerTLS are like the methods of Identity, but always use the newest certificate.
 func (h *Holder) ServerTLS() (*tls.Config, error) { return h.current(Identity.ServerTLS) }
 
 // ClientTLS dials servers only.
@@ -67,8 +67,8 @@ func (h *Holder) current(of func(Identity) (*tls.Config, error)) (*tls.Config, e
 	return c, nil
 }
 
-// Keep renews the certificate whenever it is time, until ctx ends. sign returns a certificate for a signing request, and
-// save keeps the new identity before anybody sees it. What fails is tried again every ten minutes.
+// Keep renews the certificate whenever it is due, until ctx ends. sign returns a certificate for a signing request, and save
+// stores the new identity before it is used. A failed renewal is tried again every ten minutes.
 func (h *Holder) Keep(ctx context.Context, sign func(ctx context.Context, csrPEM []byte) ([]byte, error), save func(Identity) error, log *slog.Logger) {
 	for due := h.due(); ; {
 		wait := renewalTick

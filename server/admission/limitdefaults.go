@@ -11,11 +11,11 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// limitAnnotation tells the reader of a pod what limit ranges have set.
+// limitAnnotation of a pod lists the requests and limits that limit ranges have set.
 const limitAnnotation = "kubernetes.io/limit-ranger"
 
-// LimitRangeDefaults returns the step that gives the containers of a new pod the requests and limits that its
-// namespace's limit ranges have for those that name none. The pod's quality of service follows.
+// LimitRangeDefaults returns the step that fills a new pod's missing requests and limits from the limit ranges of its
+// namespace. It then computes the pod's QoS class again.
 func LimitRangeDefaults() Step {
 	return func(_ context.Context, a *Attributes) error {
 		pod, ok := a.Object.(*corev1.Pod)
@@ -25,15 +25,15 @@ func LimitRangeDefaults() Step {
 		for _, r := range limitRanges(a) {
 			fillPod(pod, r)
 		}
-		if a.Operation == Create { // it stays what it is when a pod is resized
+		if a.Operation == Create { // a resize never changes the class
 			pod.Status.QOSClass = podrules.ComputeQOS(&pod.Spec)
 		}
 		return nil
 	}
 }
 
-// limited reports whether limit ranges say anything about the attempt: about new pods and those that are resized, and
-// about claims. Nothing else changes what a container has.
+// limited reports whether limit ranges apply to the attempt. They apply to claims, new pods and resizes, because no other
+// write changes a container's resources.
 func limited(a *Attributes) bool {
 	if a.Old != nil && a.Old.GetDeletionTimestamp() != nil || a.Operation == Delete {
 		return false
@@ -47,7 +47,7 @@ func limited(a *Attributes) bool {
 	return false
 }
 
-// limitRanges are those of the namespace, by name.
+// limitRanges returns the limit ranges of the attempt's namespace, ordered by name.
 func limitRanges(a *Attributes) []*corev1.LimitRange {
 	var all []*corev1.LimitRange
 	for o := range a.View.List("limitranges", a.Namespace) {
@@ -58,7 +58,7 @@ func limitRanges(a *Attributes) []*corev1.LimitRange {
 	return all
 }
 
-// fillPod fills in what a limit range has for containers, and notes what that was.
+// fillPod sets a limit range's defaults in the pod's containers, and lists them in limitAnnotation.
 func fillPod(pod *corev1.Pod, r *corev1.LimitRange) {
 	var usual corev1.ResourceRequirements
 	for i := range r.Spec.Limits {
@@ -86,7 +86,7 @@ func fillPod(pod *corev1.Pod, r *corev1.LimitRange) {
 	pod.Annotations[limitAnnotation] = "LimitRanger plugin set: " + strings.Join(notes, "; ")
 }
 
-// fillList adds to list what it lacks, and returns a note about that if it is anything.
+// fillList adds the missing defaults to list. If it added any, it returns a note that names them.
 func fillList(list *corev1.ResourceList, usual corev1.ResourceList, what, kind, container string) []string {
 	var names []string
 	for name, amount := range usual {

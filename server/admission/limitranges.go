@@ -32,7 +32,7 @@ func LimitRanges() Step {
 	}
 }
 
-// outside returns what of the attempt's object is outside the limits that are for its type.
+// outside returns an error for each bound of the item that the attempt's object violates.
 func outside(item *corev1.LimitRangeItem, a *Attributes) []error {
 	switch obj := a.Object.(type) {
 	case *corev1.Pod:
@@ -59,13 +59,13 @@ func containersOutside(item *corev1.LimitRangeItem, spec *corev1.PodSpec) []erro
 	return errs
 }
 
-// demand is what a pod, a container or a claim asks for, beside what it may.
+// demand holds the requests and limits of a pod, a container or a claim, with the bounds that apply to them.
 type demand struct {
 	item             *corev1.LimitRangeItem
 	requests, limits corev1.ResourceList
 }
 
-// outside compares all bounds. Their order is that of the names.
+// outside checks all bounds, each list in the order of the resources' names.
 func (d demand) outside() []error {
 	var errs []error
 	each := func(list corev1.ResourceList, check func(corev1.ResourceName, resource.Quantity) error) {
@@ -81,7 +81,7 @@ func (d demand) outside() []error {
 	return errs
 }
 
-// claimOutside compares what a claim can be held to: it has no limits.
+// claimOutside checks only a claim's requests, because a claim has no limits.
 func (d demand) claimOutside() []error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(d.item.Min)) {

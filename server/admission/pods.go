@@ -55,8 +55,8 @@ func keepDefaultTolerations(pod, old *corev1.Pod) {
 	}
 }
 
-// tolerateMemoryPressure lets pods that have said what they need come to nodes that are short of memory, as Kubernetes'
-// PodTolerationRestriction does: they are not the first that such a node evicts.
+// tolerateMemoryPressure lets pods that are not BestEffort be scheduled on nodes under memory pressure, as Kubernetes'
+// PodTolerationRestriction does. Such a node evicts other pods first.
 func tolerateMemoryPressure(pod *corev1.Pod) {
 	t := corev1.Toleration{Key: corev1.TaintNodeMemoryPressure, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule}
 	if podrules.ComputeQOS(&pod.Spec) != corev1.PodQOSBestEffort &&

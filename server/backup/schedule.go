@@ -21,10 +21,10 @@ import (
 const (
 	// retryPause is the pause after a failure, unless the interval is shorter.
 	retryPause = time.Minute
-	// spare is what a scheduled file leaves free on the disk, in bytes: the log is often on the same one, and a server
-	// whose log cannot be written ends.
+	// spare is the disk space that a scheduled backup leaves free, in bytes. The Raft log is often on the same disk, and a
+	// server ends if it cannot write its log.
 	spare = 256 << 20
-	// spareEvery is how many bytes are written between two looks at what is free.
+	// spareEvery is how many bytes are written between two checks of the free space.
 	spareEvery = 4 << 20
 )
 
@@ -33,7 +33,7 @@ var ErrDiskFull = errors.New("too little space is left on the disk")
 
 // Schedule writes a file at regular intervals, and removes the oldest beyond a number.
 type Schedule struct {
-	// Dir is the folder of the files; Run makes it. What has other names in it stays as it is.
+	// Dir is the folder of the files; Run makes it. Files with other names in it are left alone.
 	Dir string
 	// Interval is the time between two files, and Keep how many there are. Both are positive.
 	Interval time.Duration
@@ -117,7 +117,7 @@ func (s *Schedule) removeHalves() error {
 	return err
 }
 
-// once writes a file and removes those that are too many. None is removed for one that was not written.
+// once writes a backup, and then removes the surplus old ones. It removes none if the write failed.
 func (s *Schedule) once(ctx context.Context) error {
 	saved, err := s.Saver.Begin(ctx, false)
 	if err != nil {

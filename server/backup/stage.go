@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// pieceSize is what one entry of the log carries of a backup: well below what would keep a slow follower busy.
+	// pieceSize is how many bytes of a backup one log entry carries. It is small enough not to hold up a slow follower.
 	pieceSize = 512 << 10
 	// A small backup has less than smallBody bytes, and its objects have less than smallState. One entry decodes it in
 	// about a second.

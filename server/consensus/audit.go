@@ -44,8 +44,8 @@ func (d *digests) at(index uint64) (digest string, ok bool) {
 	return seen.digest, seen.digest != "" && seen.index == index
 }
 
-// auditor compares this server's state with that of the others, and stops the server if it is the one that differs:
-// equal logs that make unequal states are a fault of this server's memory, disk or program (LiteFS has the idea).
+// auditor compares this server's state with the other servers' states, and stops this server if it is the odd one out.
+// Different states from equal logs mean a fault in memory, disk or program (LiteFS has the idea).
 type auditor struct {
 	cfg     Config
 	life    *lifetime
@@ -107,7 +107,7 @@ func (a *auditor) compare(v raft.Server) (difference string, err error) {
 	return fmt.Sprintf("after entry %d the digest is %s here and %s on %s", theirs.Index, mine, theirs.Digest, v.ID), nil
 }
 
-// verdict is what the answers of one round say about this server.
+// verdict sums up the answers of one round.
 type verdict struct {
 	voters int
 	// differ is how many of them have another state; fromLeader says that the leader is among these.

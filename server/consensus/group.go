@@ -32,12 +32,12 @@ func (g *Group) Members() []Member { return g.members.list() }
 // Leader is Server.Leader.
 func (g *Group) Leader() (name, address string, self bool) { return g.members.leadership.leader() }
 
-// Observe asks all members how they are. Any server can do it, also without a leader: then the members are those that
-// this server knows of.
+// Observe asks all members for their state. Any server can do it. Without a leader, it asks the members that this server
+// knows.
 func (g *Group) Observe(ctx context.Context) []Observed { return g.members.observe(ctx, g.store) }
 
-// Removable fails with ErrLastVoter, or with ErrQuorumAtRisk if the voters that answer now would be no majority
-// without the server; with ErrNotMember if there is none of that name. Only the leader can tell.
+// Removable checks whether a server can be removed. It fails with ErrNotMember, with ErrLastVoter, or with ErrQuorumAtRisk if
+// the other voters that answer are no majority. Only the leader can tell.
 func (g *Group) Removable(ctx context.Context, name string) error {
 	return g.members.removable(ctx, name)
 }
@@ -54,9 +54,9 @@ func (g *Group) CheckReplacement(c *Capabilities) error {
 // it. It may be repeated.
 func (g *Group) Remove(ctx context.Context, name string) error { return g.members.remove(ctx, name) }
 
-// Transfer hands leadership to the server of that name, or to the one that is furthest if name is empty. Only the
-// leader can do it. It returns when the new leader is known, or an election time later. It fails with ErrNotMember, or
-// with ErrNoTransferTarget if the server, or any if none was named, does not vote, does not answer or did not win.
+// Transfer hands leadership to the named server, or to the voter with the newest log if name is empty. Only the leader can do
+// it. It returns when the new leader is known, or an election time later. It fails with ErrNotMember, or with
+// ErrNoTransferTarget if no target votes, answers and wins.
 func (g *Group) Transfer(ctx context.Context, name string) error {
 	ctx, cancel := g.members.life.bounded(ctx)
 	defer cancel()

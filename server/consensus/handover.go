@@ -13,9 +13,9 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// handover gives leadership to another server (Ongaro's dissertation, section 3.10). The library's own transfer is not
-// used: one that is interrupted may leave a leader that refuses all writes (hashicorp/raft#696). Here nothing outlives
-// the call: new entries are held back, the target catches up, and is told to stand for election at once.
+// handover gives leadership to another server (Ongaro's dissertation, section 3.10). It avoids the library's own transfer,
+// whose interruption may leave a leader that refuses all writes (hashicorp/raft#696). Here nothing outlives the call: new
+// entries are held back, the target catches up, and the leader asks it to start an election at once.
 type handover struct {
 	life       *lifetime
 	leadership *leadership
@@ -31,8 +31,8 @@ func (h *handover) anybody(ctx context.Context) error {
 	return h.first(ctx, h.to)
 }
 
-// evade makes another server stand for election at once. It works while raft's loop hangs in a write, which is why it
-// asks the target what became of it: this server would not notice.
+// evade makes another server start an election at once. It works while raft's loop hangs in a write. This server would not
+// notice the election then, so it asks the target for its term.
 func (h *handover) evade(ctx context.Context) error {
 	term := h.raft.CurrentTerm()
 	return h.first(ctx, func(ctx context.Context, target raft.Server) error {
@@ -47,7 +47,7 @@ func (h *handover) evade(ctx context.Context) error {
 	})
 }
 
-// first tries the other voters until this server no longer leads, beginning with the one that is furthest.
+// first tries the other voters until this server no longer leads. It begins with the voter that has the newest log.
 func (h *handover) first(ctx context.Context, try func(context.Context, raft.Server) error) error {
 	candidates, errs := h.candidates(ctx)
 	for _, c := range candidates {
@@ -60,15 +60,15 @@ func (h *handover) first(ctx context.Context, try func(context.Context, raft.Ser
 	return errs
 }
 
-// candidates are the other voters that answer soon, in the order of the last entries of their logs; the errors are of
-// those that do not.
+// candidates returns the other voters that answer in time, ordered by the last entries of their logs. errs has an error for
+// each voter that does not answer.
 func (h *handover) candidates(ctx context.Context) (candidates []raft.Server, errs error) {
 	cfg := h.leadership.cfg
 	ctx, cancel := context.WithTimeout(ctx, cfg.timers.now().Election)
 	defer cancel()
 	var heard []raft.Server
 	for _, v := range h.members.voters() {
-		if h.members.hears(v.ID) { // to ask one that is dead would take the others' time
+		if h.members.hears(v.ID) { // asking a dead voter would use up the others' time
 			heard = append(heard, v)
 		} else if v.ID != h.leadership.self.id {
 			errs = errors.Join(errs, fmt.Errorf("%w: %s does not answer", ErrNoTransferTarget, v.ID))
@@ -95,7 +95,7 @@ func (h *handover) candidates(ctx context.Context) (candidates []raft.Server, er
 func (h *handover) to(ctx context.Context, target raft.Server) error {
 	ctx, cancel := h.life.bounded(ctx)
 	defer cancel()
-	release := h.proposer.hold() // what is proposed meanwhile waits, and then finds the new leader
+	release := h.proposer.hold() // new proposals wait, and then find the new leader
 	defer release()
 	if err := h.catchUp(ctx, target); err != nil {
 		return fmt.Errorf("%s has not caught up: %w", target.ID, err)

@@ -17,7 +17,7 @@ import (
 // retryPause is how long a read waits before it asks again, unless the leader changes before.
 const retryPause = 50 * time.Millisecond
 
-// confirmation is what a leader knows when a majority has just confirmed it.
+// confirmation is the position of a leader that a majority has just confirmed.
 type confirmation struct {
 	// Index is the last committed command when the confirmation began: a store that has applied it shows
 	// everything that was acknowledged by then.
@@ -85,8 +85,8 @@ func (r *reads) readIndex(ctx context.Context) (uint64, error) {
 	return a.Index, err
 }
 
-// confirmLeader finds out whether this server leads still. The commit index is read before the majority is asked:
-// what was acknowledged before is in it, and nobody else can have acknowledged anything until the majority answered.
+// confirmLeader checks that this server still leads. It reads the commit index before it asks the majority. The index covers
+// every write acknowledged so far, because the answers show that no newer leader existed.
 func (r *reads) confirmLeader() (confirmation, error) {
 	ctx, cancel := r.life.bounded(context.Background())
 	defer cancel()
@@ -108,8 +108,8 @@ func (r *reads) confirmLeader() (confirmation, error) {
 	return c, err
 }
 
-// majorityIsIn asks the voters for their terms. A majority still in term means that nobody was elected after it when
-// they answered. The library's VerifyLeader does not show that, because it counts answers to older messages.
+// majorityIsIn asks the voters for their terms. A majority that is still in term shows that no newer leader had been elected
+// when it answered. The library's VerifyLeader does not show that, because it counts answers to older messages.
 func (r *reads) majorityIsIn(ctx context.Context, term uint64) error {
 	if seededbugs.On(seededbugs.StaleRead) {
 		return nil

@@ -27,7 +27,7 @@ func (s *Server) CaughtUp(ctx context.Context) error {
 	return fmt.Errorf("%w: it %s", ErrCatchingUp, s.engine.startup.activity(s.reads))
 }
 
-// activity says what keeps a server with a running raft from having caught up.
+// activity says why a server with a running raft has not caught up yet.
 func (s *startup) activity(r *reads) string {
 	if step := s.describe(); step != "" {
 		return step

@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// give hands leadership to the server of that name, or to the one that is furthest if name is empty.
+// give hands leadership to the named server, or to the voter with the newest log if name is empty.
 func (h *handover) give(ctx context.Context, name string) error {
 	if !h.leadership.leads() {
 		return h.leadership.notLeader()
@@ -48,7 +48,7 @@ func (h *handover) named(ctx context.Context, name string) error {
 	return nil
 }
 
-// known waits until this server knows who leads instead, for an election time at most.
+// known waits until this server knows the new leader, for an election time at most.
 func (h *handover) known(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, h.leadership.cfg.timers.now().Election)
 	defer cancel()

@@ -159,15 +159,15 @@ func share(value *intstr.IntOrString) int {
 	return n
 }
 
-// wantedOfDeployment is what counts as a change: the annotations too, of which its replica sets get copies, but for the
-// number of the rollout, which its controller notes there.
+// wantedOfDeployment returns the fields whose change makes a new generation: the spec, and the annotations, which its
+// ReplicaSets copy. The revision annotation is left out, because the controller sets it.
 func wantedOfDeployment(d *appsv1.Deployment) any {
 	annotations := maps.Clone(d.Annotations)
 	delete(annotations, "deployment.kubernetes.io/revision")
 	return []any{&d.Spec, annotations}
 }
 
-// deploymentStatus leaves the labels as they are: with a deployment's status, unlike that of other kinds, come none.
+// deploymentStatus returns the status subresource. Unlike in other kinds, a write of the status cannot change the labels.
 func deploymentStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresource {
 	status := statusOf(gvk, newBody, takeDeploymentStatus)
 	status.Meta = func(obj fsm.Value, body metav1.Object) {

@@ -36,7 +36,7 @@ func job() *Kind {
 			if old == nil && (j.Spec.ManualSelector == nil || !*j.Spec.ManualSelector) {
 				selectOwnPods(j)
 			}
-			if len(j.Labels) == 0 { // those of its pods, with what was just added: jobs are looked for by job-name
+			if len(j.Labels) == 0 { // the pods' labels, with the new job-name, by which clients look for jobs
 				j.Labels = maps.Clone(j.Spec.Template.Labels)
 			}
 			specified[*batchv1.Job]{
@@ -83,7 +83,7 @@ func defaultJob(obj fsm.Value) {
 	defaultJobPods(spec)
 }
 
-// defaultJobPods is what the template of a CronJob's jobs gets too; the rest each of them gets when it is created.
+// defaultJobPods sets the defaults that a CronJob's template gets too. Each Job gets the other defaults when it is created.
 func defaultJobPods(spec *batchv1.JobSpec) {
 	if spec.PodFailurePolicy != nil {
 		for _, rule := range spec.PodFailurePolicy.Rules {

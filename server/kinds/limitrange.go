@@ -37,7 +37,7 @@ func limitRange() *Kind {
 	}
 }
 
-// defaultLimits derives what a container gets from what it may have.
+// defaultLimits derives a container's default limits and requests from the item's bounds.
 func defaultLimits(item *corev1.LimitRangeItem) {
 	if item.Type == corev1.LimitTypeContainer {
 		fill(&item.Default, item.Max)

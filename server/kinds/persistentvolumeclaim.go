@@ -113,7 +113,7 @@ func upgradesClass(c, old *corev1.PersistentVolumeClaim) bool {
 	return had && old.Spec.StorageClassName == nil && class != nil && *class == was && (!has || now == was)
 }
 
-// maskClaim is the claim's specification with the old values of what may change.
+// maskClaim returns the claim's spec with the old values in all fields that may change.
 func maskClaim(c, old *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaimSpec {
 	masked := c.Spec.DeepCopy()
 	if old.Spec.VolumeName == "" {
@@ -153,7 +153,7 @@ func takeClaimStatus(c, body *corev1.PersistentVolumeClaim) field.ErrorList {
 	return append(errs, validateAmounts(c.Status.AllocatedResources, allocated)...)
 }
 
-// validateClaimResource knows of one resource: the storage. Others must be somebody's own.
+// validateClaimResource accepts storage, and resource names outside Kubernetes' own domain.
 func validateClaimResource(name corev1.ResourceName, path *field.Path) field.ErrorList {
 	if errs := invalid(path, name, qualifiedName(name)); len(errs) > 0 {
 		return errs

@@ -20,8 +20,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
-// ByNode is the index of pods by the name of the node that they are bound to; the empty name finds those that wait for
-// one.
+// ByNode is the index of pods by the name of their node. The empty name finds the unbound pods.
 const ByNode = "node"
 
 func pod() *Kind {
@@ -135,7 +134,7 @@ func podGrace(obj fsm.Value) int64 {
 	return 1
 }
 
-// podStatus leaves a pod its owners: nobody has a reason to change them along with its status.
+// podStatus returns the status subresource. A write of the status cannot change the pod's ownerReferences.
 func podStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresource {
 	sub := statusOf(gvk, newBody, takePodStatus)
 	sub.Meta = func(obj fsm.Value, body metav1.Object) {
@@ -165,7 +164,7 @@ func takePodStatus(p, body *corev1.Pod) field.ErrorList {
 	return errs
 }
 
-// validateRestart keeps what has ended for good ended.
+// validateRestart refuses a status that revives a terminated container which its policy does not restart.
 func validateRestart(before corev1.ContainerStatus, now []corev1.ContainerStatus, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	final := before.State.Terminated
 	if final == nil || restarts(spec, before.Name, final.ExitCode) {

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// takeEphemeral adds containers to a pod that runs ("ephemeralcontainers"). Those that are there stay as they are.
+// takeEphemeral adds containers to a running pod ("ephemeralcontainers"). Existing ephemeral containers cannot change.
 func takeEphemeral(p, body *corev1.Pod) field.ErrorList {
 	path := field.NewPath("spec", "ephemeralContainers")
 	before := p.DeepCopy()
@@ -48,7 +48,7 @@ func takeResize(p, body *corev1.Pod) field.ErrorList {
 	}
 	resize(p.Spec.Containers, body.Spec.Containers, field.NewPath("spec", "containers"))
 	resize(p.Spec.InitContainers, body.Spec.InitContainers, field.NewPath("spec", "initContainers"))
-	if want := body.Spec.Resources; want != nil { // who does not know the field leaves it as it is
+	if want := body.Spec.Resources; want != nil { // an old client omits the field, which then stays
 		if p.Spec.Resources == nil {
 			p.Spec.Resources = &corev1.ResourceRequirements{}
 		}
@@ -67,7 +67,7 @@ func resized(have, want *corev1.ResourceRequirements, path *field.Path) field.Er
 	return errs
 }
 
-// kept refuses to take a resource away, or to change one that containers cannot be given while they run.
+// kept refuses to remove a resource, or to add or change any resource except CPU and memory.
 func kept(now, want corev1.ResourceList, what string, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for name, amount := range now {

@@ -68,8 +68,8 @@ func podCondition(p *corev1.Pod, kind corev1.PodConditionType) *corev1.PodCondit
 	return nil
 }
 
-// summary is a pod in one line. Restarts are those of the containers whose state the status speaks of: of the init
-// containers as long as they run, then of the others; sidecars count in both.
+// summary is a pod in one line. Restarts counts the init containers while these run, and afterwards the main containers.
+// Sidecars always count.
 type summary struct {
 	ready, total, restarts int
 	lastRestart            time.Time

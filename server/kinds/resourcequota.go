@@ -96,7 +96,7 @@ func validateQuotaAmounts(list corev1.ResourceList, path *field.Path) field.Erro
 	return errs
 }
 
-// scopeResources are what a quota may limit within each scope; the scopes that are not here do not exist.
+// scopeResources lists the resources that a quota may limit within each scope. Any other scope is invalid.
 var scopeResources = map[corev1.ResourceQuotaScope]sets.Set[corev1.ResourceName]{
 	corev1.ResourceQuotaScopeTerminating:               computeResources,
 	corev1.ResourceQuotaScopeNotTerminating:            computeResources,

@@ -81,8 +81,8 @@ func defaultStatefulSet(obj fsm.Value) {
 	typeClaims(obj)
 }
 
-// typeClaims gives the templates of claims their types: users write them, protobuf does not keep them, and what was
-// applied must not differ from what is there.
+// typeClaims sets the apiVersion and kind of the claim templates. Users write these fields and protobuf drops them, so an
+// applied manifest would always differ from the stored object.
 func typeClaims(obj fsm.Value) {
 	templates := obj.(*appsv1.StatefulSet).Spec.VolumeClaimTemplates
 	for i := range templates {

@@ -32,7 +32,7 @@ type Observer interface {
 	Leader() (name, address string, self bool)
 }
 
-// Changer changes who leads and who is a member. Each fails with consensus.ErrNotLeader on a server that does not lead.
+// Changer changes the leader and the members. Its methods fail with consensus.ErrNotLeader on a server that does not lead.
 type Changer interface {
 	Transfer(ctx context.Context, name string) error
 	Removable(ctx context.Context, name string) error
@@ -91,14 +91,14 @@ type MemberStatus struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
 	Role    string `json:"role"` // leader, voter or non-voter
-	// Alive says that it answers the asked server. What follows is zero otherwise.
+	// Alive means that the member answers the asked server. Otherwise the following fields are zero.
 	Alive bool `json:"alive"`
 	// LastIndex is its last entry, AppliedIndex the last that it has applied, and Lag how many more the most advanced
 	// server has.
 	LastIndex    uint64 `json:"lastIndex"`
 	AppliedIndex uint64 `json:"appliedIndex"`
 	Lag          uint64 `json:"lag"`
-	// Revision and Digest are those of its state.
+	// Revision and Digest describe the member's state.
 	Revision uint64 `json:"revision"`
 	Digest   string `json:"digest"`
 	// Capabilities are its formats and kinds. A server of release v0.1.0 does not report them.

@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// Expires returns when an object that is being deleted takes nothing more although it is still there: a pod that has had
-// twice its grace is on a node that is lost, and must not keep its owner from replacing it. false is never.
+// Expires returns when a deleted pod stops counting although it is still stored; false means never. A pod that outlasts
+// twice its grace period is on a lost node, and must not keep its owner from replacing it.
 func Expires(obj fsm.Value) (time.Time, bool) {
 	pod, ok := obj.(*corev1.Pod)
 	if !ok || podrules.HasEnded(pod) || pod.DeletionTimestamp == nil || pod.DeletionGracePeriodSeconds == nil {
@@ -24,7 +24,8 @@ func Expires(obj fsm.Value) (time.Time, bool) {
 	return pod.DeletionTimestamp.Add(time.Duration(*pod.DeletionGracePeriodSeconds) * time.Second), true
 }
 
-// usePod adds what a pod takes: besides its place, only if the limits are about that, as it is costly to add up.
+// usePod counts the pod. It adds the pod's requests and limits only if the quota limits more than the number of pods, because
+// the sums are costly.
 func usePod(u corev1.ResourceList, pod *corev1.Pod, limited corev1.ResourceList) {
 	u[corev1.ResourcePods] = number(1)
 	for name := range limited {
@@ -54,7 +55,7 @@ func compute(u, requests, limits corev1.ResourceList) {
 	}
 }
 
-// extended reports whether the name is that of a device.
+// extended reports whether the name is an extended resource, such as a device.
 func extended(name corev1.ResourceName) bool {
 	domain, _, prefixed := strings.Cut(string(name), "/")
 	native := !prefixed || domain == "kubernetes.io" || strings.HasSuffix(domain, ".kubernetes.io")

@@ -64,7 +64,7 @@ func bounded(pod *corev1.Pod) bool {
 	return pod.Spec.ActiveDeadlineSeconds != nil && *pod.Spec.ActiveDeadlineSeconds >= 0
 }
 
-// anyMatches reports whether one of the names, or their absence, is what the requirement asks for.
+// anyMatches reports whether one of the names, or their absence, satisfies the requirement.
 func anyMatches(r corev1.ScopedResourceSelectorRequirement, names []string) bool {
 	switch r.Operator {
 	case corev1.ScopeSelectorOpExists:
@@ -79,7 +79,7 @@ func anyMatches(r corev1.ScopedResourceSelectorRequirement, names []string) bool
 	return false
 }
 
-// attributesClasses are those that a claim has, wants, or is on its way to.
+// attributesClasses returns a claim's wanted, current and target VolumeAttributesClass.
 func attributesClasses(c *corev1.PersistentVolumeClaim) []string {
 	var names []string
 	add := func(name *string) {

@@ -11,8 +11,8 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// usage is what an object of the kind takes of each amount that is limited, and perhaps of others. A pod that has ended,
-// or expired by now, takes nothing but its place among the objects.
+// usage returns an object's usage of the limited resources, and perhaps of others. A pod that has ended or expired counts only
+// towards count/pods.
 func usage(kind string, obj fsm.Value, limited corev1.ResourceList, now time.Time) corev1.ResourceList {
 	u := corev1.ResourceList{corev1.ResourceName(countPrefix + kinds.PublicName(kind)): number(1)}
 	if name, plain := aliases[kind]; plain {
@@ -53,7 +53,8 @@ func useService(u corev1.ResourceList, svc *corev1.Service) {
 	u[corev1.ResourceServicesLoadBalancers] = number(balancers)
 }
 
-// useClaim counts what a claim asks for, or what its volume is being expanded to, under its class too.
+// useClaim counts a claim's requested size, or the size to which its volume is being expanded. It counts it for the claim's
+// class too.
 func useClaim(u corev1.ResourceList, c *corev1.PersistentVolumeClaim) {
 	class, annotated := c.Annotations[corev1.BetaStorageClassAnnotation]
 	if !annotated && c.Spec.StorageClassName != nil {

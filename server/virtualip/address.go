@@ -21,7 +21,7 @@ const (
 	reopenPause   = time.Second
 )
 
-// Cluster is what an Address needs to know of the servers.
+// Cluster gives an Address its facts about the servers.
 type Cluster struct {
 	KnowsLeader func() bool
 	// Members returns each server's own address, with a TCP port that is open while its process lives.
@@ -57,7 +57,7 @@ func (a *Address) Run(ctx context.Context, cluster Cluster) {
 			return
 		}
 		if l, err := openLink(a.ip, a.own); err == nil { // the interface may have been made anew
-			_ = a.Close() // what cannot be removed expires
+			_ = a.Close() // an address that cannot be removed expires
 			a.link = l
 		}
 	}

@@ -19,7 +19,7 @@ import (
 const (
 	// Link is the name of the network interface.
 	Link = "wg-holt"
-	// Overhead is what the headers take over IPv6. A peer's endpoint may be of either family.
+	// Overhead is the size of the headers over IPv6. A peer's endpoint may be of either family.
 	Overhead = 80
 
 	// keepalive is shorter than the 30 s for which a NAT remembers a UDP flow at least.

@@ -21,7 +21,7 @@ const Annotation = "holt.dev/wireguard"
 // Key is a private or a public key.
 type Key = wgtypes.Key
 
-// Identity is what a node publishes. The zero Identity is that of a node without WireGuard.
+// Identity is the public key and endpoint that a node publishes. A node without WireGuard has the zero Identity.
 type Identity struct {
 	PublicKey Key
 	Endpoint  netip.AddrPort
@@ -54,7 +54,8 @@ func ParseEndpoint(text string) (netip.AddrPort, error) {
 		endpoint = netip.AddrPortFrom(addr, ports.WireGuard)
 	}
 	if !endpoint.Addr().IsGlobalUnicast() || endpoint.Addr().Zone() != "" || endpoint.Port() == 0 {
-		return netip.AddrPort{}, fmt.Errorf("%.60q is no WireGuard endpoint: give an IP address, or one with a port such as 203.0.113.7:%d", text, ports.WireGuard)
+		return netip.AddrPort{}, fmt.Errorf("%.60q is no WireGuard endpoint: give an IP address, or one with a port such as 203.0.113.7:%d",
+			text, ports.WireGuard)
 	}
 	return netip.AddrPortFrom(endpoint.Addr().Unmap(), endpoint.Port()), nil
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// shimMemory is what a pod's memory limit grows by, in bytes. It is for the pause, and for the memory that a shim of an
-// older release has taken in the pod's cgroup.
+// shimMemory is added to a pod's memory limit, in bytes. It is for the pause, and for the memory that a shim of an older
+// release has taken in the pod's cgroup.
 const shimMemory = 16 << 20
 
-// PodResources are the cgroup settings of a whole pod: its containers together, and what its RuntimeClass adds. pids
-// limits its processes; zero does not.
+// PodResources returns the cgroup settings of a whole pod: its containers together, and the overhead of its RuntimeClass. pids
+// limits its processes; zero means no limit.
 func PodResources(pod *corev1.Pod, pids int64) *specs.LinuxResources {
 	request := podrules.Requests(pod)[corev1.ResourceCPU]
 	shares := Shares(request.MilliValue())

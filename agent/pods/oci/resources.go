@@ -41,7 +41,7 @@ func Resources(pod *corev1.Pod, c *corev1.Container, pages []string) *specs.Linu
 	return out
 }
 
-// limitOf is the container's limit, or else its pod's; zero if there is none.
+// limitOf returns the container's limit, or else its pod's, or else zero.
 func limitOf(pod *corev1.Pod, c *corev1.Container, name corev1.ResourceName) resource.Quantity {
 	if limit, ok := c.Resources.Limits[name]; ok {
 		return limit
@@ -86,7 +86,7 @@ func Changed(pod *corev1.Pod, c *corev1.Container) specs.LinuxResources {
 	return *out
 }
 
-// unlimited says of what has no limit that it has none.
+// unlimited sets missing limits of CPU and memory to -1, which lifts them explicitly.
 func unlimited(out *specs.LinuxResources) {
 	if out.CPU.Quota == nil {
 		none, period := int64(-1), uint64(cpuPeriod)
@@ -101,8 +101,8 @@ func unlimited(out *specs.LinuxResources) {
 // nodeCritical is the least priority of pods that a node does not live without.
 const nodeCritical = 2_000_001_000
 
-// oomScore says whom the kernel kills first when the node has no memory left, as the kubelet sets it: what asked
-// for nothing first, what has its limits guaranteed last; never less than floor.
+// oomScore returns the container's oom_score_adj, as the kubelet sets it. The kernel kills BestEffort pods first and
+// Guaranteed pods last. The result is never less than floor.
 func oomScore(pod *corev1.Pod, c *corev1.Container, capacity corev1.ResourceList, floor int) int {
 	class := podrules.QOSClass(pod)
 	switch {
@@ -121,7 +121,7 @@ func oomScore(pod *corev1.Pod, c *corev1.Container, capacity corev1.ResourceList
 	}
 	own := score(c)
 	if slices.ContainsFunc(pod.Spec.InitContainers, func(o corev1.Container) bool { return o.Name == c.Name && podrules.IsSidecar(&o) }) {
-		for i := range pod.Spec.Containers { // a sidecar does not die before what it serves
+		for i := range pod.Spec.Containers { // a sidecar is not killed before the main containers
 			own = min(own, score(&pod.Spec.Containers[i]))
 		}
 	}

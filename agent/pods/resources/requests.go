@@ -6,7 +6,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// subtract takes what off from. It ignores resources that from does not list.
+// subtract subtracts each amount of what from the list from. It ignores resources that from does not list.
 func subtract(from, what corev1.ResourceList) {
 	for name, q := range what {
 		if left, counted := from[name]; counted {

@@ -31,7 +31,7 @@ func Infeasible(allocatable corev1.ResourceList, pod *corev1.Pod) string {
 	return ""
 }
 
-// Demand is what one pod has of the node, and the resize that it waits for.
+// Demand holds one pod's allocated resources, and the resize that it waits for.
 type Demand struct {
 	Allocated corev1.ResourceList
 	// Pending is the pod with the spec that it waits for; nil if it does not wait.

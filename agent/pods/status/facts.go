@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// Facts are what a worker knows about its pod.
+// Facts are a worker's knowledge of its pod, from which the status is computed.
 type Facts struct {
 	HostIP string `json:"hostIP,omitempty"`
 	PodIP  string `json:"podIP,omitempty"` // empty without a sandbox
@@ -27,9 +27,9 @@ type Facts struct {
 	RestartAll bool `json:"restartAll,omitempty"`
 	// Failure is why the node ended the pod; it makes the pod Failed however its containers ended.
 	Failure *Failure `json:"failure,omitempty"`
-	// Resize is what keeps the containers from the resources that are wanted; nil if nothing does.
+	// Resize is the condition of a resize that is not complete, or nil.
 	Resize *corev1.PodCondition `json:"-"`
-	// Reason and Message are for what is wrong with a living pod as a whole.
+	// Reason and Message describe a fault of a whole pod that has not ended.
 	Reason  string `json:"-"`
 	Message string `json:"-"`
 	// Containers by name, init containers too. A container that was never begun may be missing.
@@ -44,7 +44,7 @@ type Failure struct {
 	Disrupted bool `json:"disrupted,omitempty"`
 }
 
-// Container is what is known about one container: its current attempt, and the one before.
+// Container holds the facts of one container: its current attempt, and the attempt before.
 type Container struct {
 	// Attempt counts restarts; the first attempt is 0.
 	Attempt int `json:"attempt"`
@@ -63,7 +63,7 @@ type Container struct {
 	Hooked bool `json:"hooked,omitempty"`
 	// Passed: the startup probe of the current attempt has passed.
 	Passed bool `json:"passed,omitempty"`
-	// Ready is what the readiness probe of the current attempt says; without one it means nothing.
+	// Ready is the result of the current attempt's readiness probe. It has no meaning without a probe.
 	Ready bool `json:"ready,omitempty"`
 	// Unhealthy: the node ends, or ended, the current attempt because of a probe or its postStart hook.
 	Unhealthy bool `json:"unhealthy,omitempty"`
@@ -71,11 +71,11 @@ type Container struct {
 	StopCause string `json:"stopCause,omitempty"`
 	// KillAt is the deadline of an attempt that is marked for a restart; zero otherwise.
 	KillAt time.Time `json:"doomed,omitzero"`
-	// Image is the one that the current attempt was made of, as the pod names it.
+	// Image is the image of the current attempt, as the pod names it.
 	Image string `json:"image,omitempty"`
-	// Resources are those that the current attempt runs with; nil if it is not known.
+	// Resources are the resources of the current attempt; nil if they are not known.
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
-	// User is as whom the current attempt runs; nil before it was made.
+	// User is the user of the current attempt; nil before its container was created.
 	User *corev1.ContainerUser `json:"user,omitempty"`
 	// Outdated: the node ends, or ended, the current attempt because the pod wants
 	// another image now, or other resources that need a restart.
@@ -86,7 +86,7 @@ type Container struct {
 	CleanedUp bool `json:"buried,omitempty"`
 	// Delay is the pause between the end of this attempt and the next start.
 	Delay time.Duration `json:"delay,omitempty"`
-	// Waiting says what the next attempt waits for; nil when it need not be told.
+	// Waiting says why the next attempt waits; nil if no reason needs to be shown.
 	Waiting *corev1.ContainerStateWaiting `json:"-"`
 }
 
@@ -111,7 +111,7 @@ func Hooked(spec *corev1.Container) bool {
 	return spec.Lifecycle != nil && spec.Lifecycle.PostStart != nil
 }
 
-// Up tells whether the container has started as far as others care: what waits for it may go on.
+// Up reports whether the container runs, and has finished its postStart hook and its startup probe.
 func (c *Container) Up(spec *corev1.Container) bool {
 	return c.Running() && !c.Hooking(spec) && (spec.StartupProbe == nil || c.Passed)
 }
@@ -124,7 +124,7 @@ func (c *Container) Serves(spec *corev1.Container) bool {
 // Succeeded tells whether the current attempt has ended with exit code 0.
 func (c *Container) Succeeded() bool { return c != nil && c.Ended != nil && c.Ended.ExitCode == 0 }
 
-// InitDone tells whether what comes after an init container may start.
+// InitDone reports whether the containers after this init container may start.
 func (f *Facts) InitDone(c *corev1.Container) bool {
 	fact := f.Containers[c.Name]
 	if podrules.IsSidecar(c) {

@@ -33,7 +33,7 @@ func Restarts(pod *corev1.Pod, c *corev1.Container, init bool, f *Container) boo
 	return true
 }
 
-// Rule finds what a container's own rules say about an exit code.
+// Rule returns the action of the container's first restart rule that matches the exit code.
 func Rule(c *corev1.Container, code int32) (corev1.ContainerRestartRuleAction, bool) {
 	for _, rule := range c.RestartPolicyRules {
 		if rule.ExitCodes == nil {

@@ -77,8 +77,8 @@ func (p *process) end() {
 // refillAfter is how long the next spare waits, for the pod that has taken one to start undisturbed.
 const refillAfter = 150 * time.Millisecond
 
-// Spares are shims that are started before there is a pod for them: half of what a pod waits for its shim is the start of
-// a process. There are two, which many pods at once soon use up; the others start their own.
+// Spares keeps shims that were started in advance, because starting the process is half of a pod's wait for its shim. It keeps
+// two. When they are used up, further pods start their own shims.
 type Spares struct {
 	binary string
 	ready  chan *process
@@ -87,7 +87,7 @@ type Spares struct {
 // NewSpares has none before Run is called.
 func NewSpares(binary string) *Spares { return &Spares{binary: binary, ready: make(chan *process, 1)} }
 
-// Run keeps them until ctx ends. A start that fails is told by the pods' own.
+// Run keeps spare shims ready until ctx ends. It ignores a failed start, because a pod's own start reports the same error.
 func (s *Spares) Run(ctx context.Context) {
 	defer func() {
 		if p := s.take(); p != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// Annotation of a Node says that its agent keeps to this package. Other kinds of nodes, such as virtual ones, may run on
-// without a server: nobody takes their pods for dead.
+// Annotation of a Node says that its agent fences pods by this package's rules. Other nodes, such as virtual ones, may keep
+// running pods without a server, so their pods are never assumed dead.
 const Annotation = "holt.dev/fences-pods"
 
 // Version is the value of Annotation for agents that know unfenced pods and witnesses. Earlier releases write "true".
@@ -23,7 +23,7 @@ const (
 	forever = math.MaxInt64 / 4
 	// dying is how long the kernel may take to end processes that it has killed.
 	dying = time.Second
-	// drift is the part by which the clocks of two machines may differ in their rates: a hundred times what is usual.
+	// The rates of two machines' clocks may differ by one part in drift. That is a hundred times the usual difference.
 	drift = 100
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// mergedHost is what the sites of one host amount to. It depends on nothing else, and is immutable.
+// mergedHost is the result of merging the sites of one host. It depends on nothing else, and is immutable.
 type mergedHost struct {
 	sites         []*site // sorted by age
 	plain, secure routing.Host

@@ -60,7 +60,7 @@ func Rules(in *networkingv1.Ingress, cas CAs) (rules []*routing.Rule) {
 	return rules
 }
 
-// Result is what all Ingresses amount to.
+// Result is the translation of all Ingresses.
 type Result struct {
 	// HTTP and HTTPS serve most hosts. Named serves the hosts that need a TLS handshake of their own.
 	HTTP, HTTPS routing.Listener

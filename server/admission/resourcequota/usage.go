@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/server/quota"
 )
 
-// usage is what counts against one quota. The ledger's lock guards it.
+// usage holds the amounts that count against one quota. The ledger's lock guards it.
 type usage struct {
 	uid  types.UID
 	spec corev1.ResourceQuotaSpec
@@ -20,7 +20,7 @@ type usage struct {
 	at time.Time
 	// watches follow the kinds of objects that count.
 	watches map[string]*fsm.Watch
-	// used is what the stored objects take that the watches have shown, less what has expired.
+	// used is the usage of the stored objects that the watches have delivered, without expired objects.
 	used corev1.ResourceList
 	// ending are the pods that are being deleted: they expire by the clock, and no event tells.
 	ending map[fsm.Key]*ending
@@ -36,7 +36,7 @@ type ending struct {
 	expired bool // the share is no longer in used
 }
 
-// open counts what the quota limits, and returns the state that it counted.
+// open counts the objects that the quota limits, and returns the view in which it counted them.
 func open(store Store, q *corev1.ResourceQuota, now time.Time) (*usage, fsm.View, error) {
 	v := store.View()
 	t := &usage{uid: q.UID, spec: *q.Spec.DeepCopy(), watches: map[string]*fsm.Watch{}, ending: map[fsm.Key]*ending{},
@@ -114,7 +114,7 @@ func (t *usage) expire(now time.Time) {
 	}
 }
 
-// total is what counts of one amount.
+// total returns the used plus the reserved amount of one resource.
 func (t *usage) total(name corev1.ResourceName) resource.Quantity {
 	sum := t.used[name].DeepCopy()
 	sum.Add(t.reserved[name])

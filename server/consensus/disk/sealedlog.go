@@ -20,8 +20,8 @@ type sealedLog struct {
 	keys          *encryption.Holder
 	cluster       string
 
-	// writes is held over every write, so that what is sealed anew is never an entry that raft has replaced by another.
-	// Under it, entries are sealed with the ring that is present.
+	// writes is held during every write, so resealing never overwrites an entry that raft has replaced meanwhile. Entries are
+	// sealed with the current ring while it is held.
 	writes sync.Mutex
 	used   usage
 }
@@ -94,7 +94,8 @@ func (s *sealedLog) bounds() (first, last uint64, err error) {
 	return max(first, 1), last, nil
 }
 
-// place is where an entry belongs. What is variable comes last, so two places never look the same.
+// place encodes an entry's type, index, term and cluster. The only field of variable length comes last, so the encoding is
+// unambiguous.
 func (s *sealedLog) place(l *raft.Log) []byte {
 	place := append([]byte("holt log entry"), byte(l.Type))
 	place = binary.BigEndian.AppendUint64(place, l.Index)
@@ -135,7 +136,7 @@ func (s *sealedLog) open(ring encryption.Ring, sealed, l *raft.Log) error {
 }
 
 const (
-	// resealEntries and resealBytes bound what is sealed anew at once, while raft waits to write.
+	// resealEntries and resealBytes bound one batch of resealing, during which raft cannot write.
 	resealEntries = 64
 	resealBytes   = 256 << 10
 )
@@ -199,7 +200,8 @@ func (s *sealedLog) resealBatch(primary string, from uint64) (uint64, error) {
 // errAgain says that a reseal has to begin anew: the primary key has changed, or raft was quicker.
 var errAgain = errors.New("the keys or the snapshots have changed meanwhile")
 
-// usage tells up to where in the log each key is used: never too low. It knows what Verify has read, and all writes.
+// usage has an upper bound for the last log index that uses each key. It covers the entries that Verify has read, and all
+// writes.
 type usage struct {
 	mu   sync.Mutex
 	last map[string]uint64 // by key ID; guarded by mu

@@ -79,7 +79,7 @@ func Run(ctx context.Context, cfg Config) {
 	}
 }
 
-// pass plans what has changed, and starts attempts. It returns the revision that it saw, and the time of the next pass.
+// pass plans the changed entries, and starts attempts. It returns the revision that it saw, and the time of the next pass.
 func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 	seen = l.cfg.Store.View().Revision() // before every read, so that a change during the pass causes another
 	l.loadSettings()

@@ -24,7 +24,7 @@ type Kubelet struct {
 	pods int
 }
 
-// Kubelet makes one that puts pods on the node.
+// Kubelet returns a fake kubelet that puts pods on the named node.
 func (c *Cluster) Kubelet(place string) *Kubelet {
 	return &Kubelet{c: c, Place: place, Sick: map[string]bool{}}
 }
@@ -55,7 +55,7 @@ func (k *Kubelet) Turn(pod *corev1.Pod) {
 	}
 }
 
-// stop ends a pod that is to go. One that is held is seen to have failed; another is gone before anybody could look.
+// stop ends a pod that is being deleted. A pod with finalizers gets the phase Failed, and any other pod is removed at once.
 func (k *Kubelet) stop(pod *corev1.Pod, ended bool) {
 	switch {
 	case k.Slow:

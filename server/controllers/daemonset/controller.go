@@ -61,7 +61,7 @@ type set struct {
 	// hash is the label of pods of the present template.
 	hash string
 	spec corev1.PodSpec // the template's, with the tolerations of daemons
-	// places are all nodes, and those that are gone and have pods still, in the order of their names.
+	// places has all nodes, and the deleted nodes that still have pods, ordered by name.
 	places []*place
 	all    []*corev1.Pod
 	made   int // pods by this plan
@@ -76,7 +76,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	ds := stored.Value.(*appsv1.DaemonSet)
 	sel, err := metav1.LabelSelectorAsSelector(ds.Spec.Selector)
 	if err != nil || sel.Empty() {
-		return p // one that selects everything is of no use, and Kubernetes leaves it alone
+		return p // Kubernetes also ignores a DaemonSet that selects all pods
 	}
 	s := &set{plan: &p, view: v, now: now, ds: ds, spec: withTolerations(&ds.Spec.Template.Spec),
 		ref: *metav1.NewControllerRef(ds, appsv1.SchemeGroupVersion.WithKind("DaemonSet"))}
@@ -84,7 +84,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		s.all = append(s.all, o.Value.(*corev1.Pod))
 	}
 	if len(p.Changes) > 0 {
-		return p // the next plan counts on what was adopted and released
+		return p // the next plan sees the adopted and released pods
 	}
 	var settled bool
 	if s.history, settled = history.Of(v, &p, s.owner(sel)); !settled {
@@ -122,7 +122,7 @@ func (s *set) step() {
 	s.roll()
 }
 
-// live revisions are those that pods have or are to have.
+// live reports whether the revision is the current one, or a pod still has it.
 func (s *set) live(r *appsv1.ControllerRevision) bool {
 	return r.Name == s.history.Present.Name ||
 		slices.ContainsFunc(s.all, func(p *corev1.Pod) bool { return p.Labels[hashLabel] == r.Labels[hashLabel] })
@@ -138,7 +138,7 @@ func (s *set) survey() {
 	}
 	for _, pod := range s.all {
 		if podrules.HasEnded(pod) && pod.DeletionTimestamp != nil {
-			continue // who holds it will let it go
+			continue // its finalizers will be removed by their controllers
 		}
 		name := target(pod)
 		if byName[name] == nil {
@@ -153,7 +153,7 @@ func (s *set) survey() {
 	slices.SortFunc(s.places, func(a, b *place) int { return cmp.Compare(a.name, b.name) })
 }
 
-// oldestFirst orders the pods of a node; those that are placed come first.
+// oldestFirst orders the pods of a node; bound pods come first.
 func oldestFirst(a, b *corev1.Pod) int {
 	waits := func(p *corev1.Pod) int {
 		if p.Spec.NodeName == "" {

@@ -13,13 +13,13 @@ import (
 // patience is how old a failed pod must be before it is replaced.
 const patience = 10 * time.Second
 
-// manage plans what brings a node to one pod, or to none.
+// manage plans the changes that leave a node with one pod, or with no pod.
 func (s *set) manage(at *place) {
 	switch {
 	case !at.exists:
 		for _, pod := range at.pods {
 			if pod.Spec.NodeName == "" && pod.DeletionTimestamp == nil {
-				s.delete(pod) // nobody else would ever find it
+				s.delete(pod) // no other controller deletes an unbound pod
 			}
 		}
 	case !at.tolerated:
@@ -38,7 +38,7 @@ func (s *set) manage(at *place) {
 	}
 }
 
-// replaceEnded takes away what has ended; the next plan finds the node empty.
+// replaceEnded deletes the pods that have ended; the next plan finds the node empty.
 func (s *set) replaceEnded(at *place) {
 	for _, pod := range at.pods {
 		if pod.DeletionTimestamp != nil || !podrules.HasEnded(pod) {
@@ -59,8 +59,8 @@ func (s *set) replaceEnded(at *place) {
 	}
 }
 
-// prune takes away what is too much. With surge, an old pod stays beside the new one as long as it serves and the new
-// one does not; without, the oldest stays.
+// prune deletes a node's surplus pods. With surge, an old pod stays as long as it serves and the new pod does not. Without
+// surge, the oldest pod stays.
 func (s *set) prune(at *place) {
 	kept := at.kept()
 	if s.surgeOf(1) == 0 {
@@ -70,7 +70,7 @@ func (s *set) prune(at *place) {
 		return
 	}
 	if len(kept) == 0 && at.wanted {
-		s.make(at) // beside what terminates
+		s.make(at) // beside the terminating pod
 	}
 	if len(kept) < 2 {
 		return

@@ -209,7 +209,7 @@ func (r *rollout) spread(active []*appsv1.ReplicaSet) {
 		share := r.state.share(rs, left, allowed)
 		targets[i], left = *rs.Spec.Replicas+share, left-share
 	}
-	targets[0] = max(0, targets[0]+left) // what rounding left over
+	targets[0] = max(0, targets[0]+left) // the remainder of the rounding
 	for i, rs := range active {
 		r.resize(rs, targets[i])
 	}
@@ -227,7 +227,7 @@ func (r *rollout) resize(rs *appsv1.ReplicaSet, n int32) {
 	}
 }
 
-// share is rs's part of the change, bounded by what is left to hand out.
+// share returns rs's part of the change, bounded by left, the replicas that are still to be distributed.
 func (r *observed) share(rs *appsv1.ReplicaSet, left, allowed int32) int32 {
 	was, err := strconv.Atoi(rs.Annotations[maxAnnotation])
 	if err != nil || was == 0 {

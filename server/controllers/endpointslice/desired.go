@@ -86,8 +86,8 @@ func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 	return slices.SortedFunc(maps.Values(byKey), func(a, b *group) int { return strings.Compare(a.key, b.key) })
 }
 
-// pack puts the endpoints into slices: into those that hold them, then into the room that these have, then into new
-// ones.
+// pack distributes the endpoints over slices. An endpoint stays in its slice. New endpoints fill the existing slices first,
+// and then new slices.
 func (g *group) pack(s *corev1.Service, present map[string]*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice {
 	left := map[string]discoveryv1.Endpoint{}
 	for _, e := range g.eps {

@@ -28,7 +28,7 @@ const (
 type sample struct {
 	used           map[string]int64 // of the pods that count
 	ready          int              // how many they are
-	missing, young []string         // pods of which nothing is known, and those that are not ready
+	missing, young []string         // pods without a metric, and pods that are not ready
 }
 
 // sample reads the pods' use of a resource. An APIService for metrics.k8s.io replaces the agents as the source.
@@ -96,7 +96,7 @@ func use(m *metricsv1beta1.PodMetrics, name corev1.ResourceName, container strin
 	return used, m.Timestamp.Time, m.Window.Duration, ok
 }
 
-// unsettled reports whether what a pod's processors do says nothing of its load yet.
+// unsettled reports whether a pod is still starting, so that its CPU usage does not show its load.
 func (t *turn) unsettled(pod *corev1.Pod, at time.Time, window time.Duration) bool {
 	c := podutil.Condition(pod, corev1.PodReady)
 	if c == nil || pod.Status.StartTime == nil {
@@ -113,10 +113,10 @@ func (t *turn) unsettled(pod *corev1.Pod, at time.Time, window time.Duration) bo
 type ratio struct {
 	of      float64
 	average int64 // in thousandths
-	percent int32 // of what was requested
+	percent int32 // of the requests
 }
 
-// measureOf relates use to a target. assumed is what a pod of which nothing is known takes when less is considered.
+// measureOf relates usage to a target. assumed returns the usage to assume for a pod without a metric, when scaling down.
 type measureOf interface {
 	ratio(used map[string]int64) (ratio, error)
 	assumed(pod string) int64
@@ -132,7 +132,7 @@ func (a average) ratio(used map[string]int64) (ratio, error) {
 
 func (a average) assumed(string) int64 { return int64(a) }
 
-// utilization is a target in percent of what pods request, in thousandths.
+// utilization is a target in percent of the pods' requests, which are in thousandths.
 type utilization struct {
 	percent  int32
 	requests map[string]int64
@@ -161,9 +161,8 @@ func sum(used map[string]int64) (total int64) {
 	return total
 }
 
-// replicas returns how many pods bring the use to the target. Of pods that say nothing the careful thing is assumed: that
-// they take nothing when more are considered, and much when less are. What they are assumed to take never turns more into
-// less.
+// replicas returns how many pods bring the usage to the target. A pod without a metric is assumed to use nothing when scaling
+// up, and much when scaling down. These assumptions never reverse the direction.
 func (t *turn) replicas(s *sample, goal measureOf) (int32, ratio, error) {
 	current := t.scale.Spec.Replicas
 	first, err := goal.ratio(s.used)
@@ -218,7 +217,7 @@ func toleranceOf(r *autoscalingv2.HPAScalingRules) float64 {
 	return r.Tolerance.AsApproximateFloat64()
 }
 
-// requestsOf returns what pods request of a resource, in thousandths: all of a pod, or one container of each.
+// requestsOf returns each pod's request of a resource, in thousandths. If container is set, only that container counts.
 func requestsOf(pods []*corev1.Pod, name corev1.ResourceName, container string) (map[string]int64, error) {
 	requests := map[string]int64{}
 	for _, pod := range pods {

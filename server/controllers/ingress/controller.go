@@ -35,7 +35,7 @@ func always(keys ...fsm.Key) func(fsm.View, *fsm.Object) []fsm.Key {
 
 // HostClaims are the claims of other kinds for hosts on the nodes' addresses.
 type HostClaims struct {
-	// Resources are what List reads.
+	// Resources names the resources that List reads.
 	Resources []string
 	List      func(fsm.View) []ingress.Claim
 }
@@ -51,7 +51,7 @@ func translate(t *ingress.Translator, v fsm.View, others []HostClaims) *ingress.
 	return t.Translate(all, sitefeed.CAs(v), claims...)
 }
 
-// memory is what the controller remembers within a term.
+// memory is the controller's state within a term.
 type memory struct {
 	translator ingress.Translator
 	reported   map[types.UID][]ingress.Problem

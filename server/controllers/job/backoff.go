@@ -26,7 +26,7 @@ func pause(failures int) time.Duration {
 	return min(minPause<<min(failures-1, 16), maxPause)
 }
 
-// resting is until when no pod may be made in place of those that failed since the last success; zero if none did.
+// resting returns the end of the backoff for the pods that failed since the last success. It is zero if no pod failed.
 func (o *observed) resting() time.Time {
 	var success, failure time.Time
 	for _, pod := range o.pods {
@@ -51,12 +51,12 @@ func (o *observed) resting() time.Time {
 	return failure.Add(pause(failures))
 }
 
-// beforeStart reports whether something is of the time before the job was resumed.
+// beforeStart reports whether at lies before the job was started or last resumed.
 func (o *observed) beforeStart(at time.Time) bool {
 	return o.job.Status.StartTime != nil && at.Before(o.job.Status.StartTime.Time)
 }
 
-// restingIndex is until when no pod may take the place of one that failed at its index.
+// restingIndex returns the end of the backoff for a failed pod's index.
 func restingIndex(failed *corev1.Pod) time.Time {
 	if failed == nil {
 		return time.Time{}
@@ -64,7 +64,7 @@ func restingIndex(failed *corev1.Pod) time.Time {
 	return endedAt(failed).Add(pause(failuresBefore(failed) + 1))
 }
 
-// failuresBefore is how many pods of a pod's index had failed before it, for whatever reason.
+// failuresBefore returns how many earlier pods of the pod's index failed, including ignored failures.
 func failuresBefore(pod *corev1.Pod) int {
 	return noted(pod, batchv1.JobIndexFailureCountAnnotation) + noted(pod, batchv1.JobIndexIgnoredFailureCountAnnotation)
 }

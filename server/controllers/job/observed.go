@@ -17,17 +17,17 @@ import (
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
-// observed is what is there, and what it comes to.
+// observed holds a job's pods, and the counts that follow from them.
 type observed struct {
 	view fsm.View
 	now  time.Time
 	job  *batchv1.Job          // as it is stored
 	pods []*corev1.Pod         // all, by index
-	live []*corev1.Pod         // those that have neither ended nor are about to
-	exit []*corev1.Pod         // those that are about to
+	live []*corev1.Pod         // pods that have not ended and are not being deleted
+	exit []*corev1.Pod         // pods that are being deleted
 	rest map[int]*corev1.Pod   // by index the failed pod that keeps its finalizer until its replacement knows of it
 	told indexes               // indexes that succeeded as the stored status has them
-	done indexes               // the same with those whose pods are not counted yet
+	done indexes               // the same, with the indexes whose pods are not counted yet
 	lost indexes               // indexes that failed for good, likewise
 	bad  sets.Set[types.UID]   // the UIDs of failed pods that the stored status has and does not count yet
 	good sets.Set[types.UID]   // the same of succeeded ones
@@ -109,7 +109,7 @@ func (o *observed) countLost() {
 	o.lost = o.lost.union(single(failed...))
 }
 
-// findResting chooses for each index that will get another pod the one that failed last.
+// findResting finds the last failed pod of each index that will get another pod.
 func (o *observed) findResting() {
 	o.rest = map[int]*corev1.Pod{}
 	settled := o.done.union(o.lost).union(indexesOf(o.live))
@@ -124,14 +124,14 @@ func (o *observed) findResting() {
 	}
 }
 
-// valid reports whether a pod is one of those that count: in a job with indexes, those that have one.
+// valid reports whether a pod counts for the job. In an indexed job, the pod needs an index below the completions.
 func (o *observed) valid(pod *corev1.Pod) bool {
 	index := indexOf(pod)
 	return !indexed(o.job) || index != noIndex && index < o.completions()
 }
 
-// failed reports whether a pod counts as failed. Where pods that terminate are replaced at once those do, for they may be
-// gone before anybody learns how they ended.
+// failed reports whether a pod counts as failed. If the job replaces terminating pods at once, these count too, because they
+// may be gone before their result is seen.
 func (o *observed) failed(pod *corev1.Pod) bool {
 	switch {
 	case pod.Status.Phase == corev1.PodFailed:

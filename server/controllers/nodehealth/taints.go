@@ -67,8 +67,8 @@ var pressures = map[string]corev1.NodeConditionType{
 	corev1.TaintNodeNetworkUnavailable: corev1.NodeNetworkUnavailable,
 }
 
-// shuttingDown is what a node says that ends its pods one after the other before its machine goes. Nobody else may end
-// them meanwhile, in another order.
+// shuttingDown is the message of a node that ends its pods in order before its machine shuts down. The cluster must not evict
+// them meanwhile, because that would break the order.
 const shuttingDown = "node is shutting down"
 
 func ours(key string) bool {

@@ -72,7 +72,7 @@ func (l *lifecycle) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 		p.At(now.Add(recheckInterval))
 	}
 	switch {
-	case !found: // yet, or any more: those are for garbage collection
+	case !found: // pods of a missing node are left to garbage collection
 	case fence.Fenced(pod) && !failover.Movable(v, pod, node):
 		unfence(&p, pod)
 	case fence.Lost(node) && podutil.Ready(pod):

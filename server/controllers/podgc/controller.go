@@ -18,7 +18,7 @@ import (
 const (
 	pods  = "pods"
 	nodes = "nodes"
-	// Threshold is how many pods that have ended the cluster keeps unless something else is said: Kubernetes' default.
+	// Threshold is how many ended pods the cluster keeps by default, as in Kubernetes.
 	Threshold = 12500
 	// look is how often they are counted.
 	look = 20 * time.Second

@@ -45,9 +45,9 @@ type replicas struct {
 	view   fsm.View
 	now    time.Time
 	stored fsm.Value
-	rs     *appsv1.ReplicaSet // what is stored, as a ReplicaSet
+	rs     *appsv1.ReplicaSet // the stored object, as a ReplicaSet
 	ref    metav1.OwnerReference
-	// The pods that count, and those that are going.
+	// The pods that count as replicas, and the pods that are being deleted.
 	active, terminating []*corev1.Pod
 }
 
@@ -65,7 +65,7 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	r := &replicas{kind: k, plan: &p, view: v, now: now, stored: stored.Value, rs: rs, ref: *metav1.NewControllerRef(rs, k.gvk)}
 	claimed := controllers.Claim(v, &p, "pods", rs, r.ref, sel)
 	if len(p.Changes) > 0 {
-		return p // the next plan counts on what was adopted and released
+		return p // the next plan sees the adopted and released pods
 	}
 	for _, o := range claimed {
 		switch pod := o.Value.(*corev1.Pod); {

@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
-// step plans the next step towards the specification. In order, whatever has to be waited for ends it.
+// step plans the next step towards the specification. With OrderedReady, it stops at the first pod that must be waited for.
 func (s *set) step() {
 	for _, pod := range s.replicas {
 		if wait := s.keep(pod); wait && s.ordered() {
@@ -20,7 +20,7 @@ func (s *set) step() {
 		s.storage.retain(pod)
 	}
 	if len(s.plan.Changes) > before {
-		return // when a pod is gone, nobody finds its claims any more
+		return // a deleted pod's claims could not be found any more
 	}
 	ill := s.firstUnavailable()
 	for _, pod := range s.condemned {
@@ -35,7 +35,7 @@ func (s *set) step() {
 
 func (s *set) ordered() bool { return s.sts.Spec.PodManagementPolicy != appsv1.ParallelPodManagement }
 
-// keep plans for a pod that is wanted. It reports whether those behind it must wait.
+// keep plans for a wanted pod. It reports whether the pods with higher ordinals must wait.
 func (s *set) keep(pod *corev1.Pod) bool {
 	switch {
 	case !created(pod):
@@ -85,8 +85,8 @@ func (s *set) identify(pod *corev1.Pod) {
 	s.plan.Update("pods", pod)
 }
 
-// condemn plans the end of a pod that is too many. In order, one that is not well goes only if it is the first of all
-// that are not: otherwise the set would lose another member beside it.
+// condemn plans the deletion of a surplus pod. With OrderedReady, an unavailable pod is deleted only if it is the first
+// unavailable one. Otherwise the set would lose two members at once.
 func (s *set) condemn(pod, ill *corev1.Pod) {
 	if terminating(pod) || (s.ordered() && s.unavailable(pod) && pod != ill) {
 		return
@@ -94,7 +94,7 @@ func (s *set) condemn(pod, ill *corev1.Pod) {
 	s.delete(pod)
 }
 
-// firstUnavailable is the pod of the lowest number that is not available, first among those that are wanted.
+// firstUnavailable returns the unavailable pod with the lowest ordinal. Wanted pods come before surplus pods.
 func (s *set) firstUnavailable() *corev1.Pod {
 	for _, pod := range s.replicas {
 		if s.unavailable(pod) {

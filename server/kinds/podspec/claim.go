@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// ValidateClaim returns all that is wrong with a claim, or the template of one.
+// ValidateClaim returns all errors of a claim or a claim template.
 func ValidateClaim(spec *corev1.PersistentVolumeClaimSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	if len(spec.AccessModes) == 0 {
@@ -63,7 +63,8 @@ func validateClass(name *string, path *field.Path) field.ErrorList {
 	return optionalName(path, *name, apivalidation.NameIsDNSSubdomain)
 }
 
-// validateDataSources checks what a volume is filled with, which is said twice: the newer field can name any object.
+// validateDataSources checks dataSource and dataSourceRef, which both name a volume's initial content. Only dataSourceRef can
+// name any kind of object.
 func validateDataSources(spec *corev1.PersistentVolumeClaimSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	if s := spec.DataSource; s != nil {
@@ -110,8 +111,8 @@ func localSource(ref *corev1.TypedObjectReference) *corev1.TypedLocalObjectRefer
 	return &corev1.TypedLocalObjectReference{APIGroup: ref.APIGroup, Kind: ref.Kind, Name: ref.Name}
 }
 
-// NormalizeDataSources says in both fields what one of them says. A source that the older field cannot name is dropped
-// from it, as it always was, unless the claim had one before.
+// NormalizeDataSources copies dataSource to dataSourceRef, or the other way round. As in Kubernetes, a dataSource that is
+// neither a claim nor a snapshot is dropped, unless the old claim had a source.
 func NormalizeDataSources(spec, old *corev1.PersistentVolumeClaimSpec) {
 	kept := old != nil && (old.DataSource != nil || old.DataSourceRef != nil)
 	if !kept && spec.DataSourceRef == nil && !claimOrSnapshot(spec.DataSource) {

@@ -11,10 +11,10 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// containerScope is what the containers of one pod are checked against.
+// containerScope holds the facts of a pod that its containers are checked against.
 type containerScope struct {
 	volumes map[string]corev1.VolumeSource
-	// names are those of the containers seen so far; all kinds of containers of a pod share them.
+	// names has the names of the containers seen so far. All kinds of containers of a pod share one set of names.
 	names sets.Set[string]
 	// hostPorts are the "PROTOCOL/IP/port" seen so far.
 	hostPorts sets.Set[string]

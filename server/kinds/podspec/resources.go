@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// plainResources are those without a prefix that a container may ask for.
+// plainResources are the resources without a prefix that a container may ask for.
 var plainResources = sets.New(corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage)
 
 func ValidateResources(r *corev1.ResourceRequirements, path *field.Path) field.ErrorList {
@@ -56,7 +56,7 @@ func validateQuantities(list corev1.ResourceList, path *field.Path) field.ErrorL
 	return errs
 }
 
-// ValidateResourceName checks the name of what a container may ask for.
+// ValidateResourceName checks that a container may ask for a resource of this name.
 func ValidateResourceName(name corev1.ResourceName, path *field.Path) field.ErrorList {
 	errs := invalid(path, name, validation.IsQualifiedName(string(name)))
 	if len(errs) > 0 || strings.Contains(string(name), "/") || plainResources.Has(name) {
@@ -86,7 +86,7 @@ func sortedNames(list corev1.ResourceList) []corev1.ResourceName {
 	return names
 }
 
-// validateWhole checks that what a pod has as a whole is enough for its containers.
+// validateWhole checks that the pod-level resources cover the containers' resources.
 func validateWhole(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	sum := podrules.ContainerRequests(spec)

@@ -19,7 +19,7 @@ const minPause = 2 * time.Millisecond
 
 // Source chooses objects for the nodes that serve sites.
 type Source struct {
-	// Resources are what Select reads. It runs again when one of them changes.
+	// Resources names the resources that Select reads. Select runs again when one of them changes.
 	Resources []string
 	// Select is pure. An added key is followed whatever its resource is, also if its object does not exist yet.
 	Select func(v fsm.View, add func(fsm.Key))
@@ -145,7 +145,7 @@ type state struct {
 	replaced chan struct{}   // closed when a newer state exists
 }
 
-// objectsFor returns what the node may have.
+// objectsFor returns the objects that the node may get.
 func (s *state) objectsFor(node string) *objectSet {
 	if s.nodes != nil && !s.nodes[node] {
 		return &objectSet{}
