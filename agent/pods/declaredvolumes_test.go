@@ -1,11 +1,7 @@
 package pods_test
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -19,24 +15,16 @@ func TestVolumesThatAnImageDeclares(t *testing.T) {
 	t.Parallel()
 	const name = "holt.local/declaring:1"
 	n := newNode(t)
-	var packed bytes.Buffer
-	file := filepath.Join(t.TempDir(), "image.tar")
-	err := ociarchive.Write(&packed, ociarchive.Spec{
+	importImage(t, n.store, ociarchive.Spec{
 		Name: name,
 		Layers: []ociarchive.Layer{{
-			"/inside":    {Source: filepath.Join(filepath.Dir(archive), "inside"), Mode: 0o755},
+			"/inside":    {Source: insideProgram(t), Mode: 0o755},
 			"/data/seed": {Data: []byte("from the image\n"), Mode: 0o600},
 		}},
 		Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}, Volumes: map[string]struct{}{
 			"/data/": {}, "missing": {}, "/v/below": {}, "/etc": {}, "/inside": {}, "/": {}, "/proc": {},
 		}},
 	})
-	if err = errors.Join(err, os.WriteFile(file, packed.Bytes(), 0o600)); err == nil {
-		_, err = n.store.ImportFile(t.Context(), file)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, hostUsers := range []bool{true, false} {
 		readOnly := true
 		all := []corev1.Container{

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -31,74 +30,31 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
 const testImage = "holt.local/inside:1"
 
-// made once for all tests.
-var shimBinary, archive string
-
-func TestMain(m *testing.M) { os.Exit(testMain(m)) }
-
-func testMain(m *testing.M) int {
+func TestMain(m *testing.M) {
 	if file := os.Getenv(agentFile); file != "" {
-		return agentToKill(file)
+		os.Exit(agentToKill(file))
 	}
-	dir, err := os.MkdirTemp("", "holt-pods-test-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	if err := buildAll(dir); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	code := m.Run()
-	if err := goleak.Find(); code == 0 && err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return code
+	goleak.VerifyTestMain(m, goleak.Cleanup(testkit.Exit))
 }
 
-func buildAll(dir string) error {
-	inside := filepath.Join(dir, "inside")
-	if err := build("CGO_ENABLED=0", "-o", inside, "./testdata/inside"); err != nil {
-		return err
-	}
-	if shimBinary = os.Getenv("HOLT_SHIM"); shimBinary == "" {
-		shimBinary = filepath.Join(dir, "holt-shim")
-		if err := build("CGO_ENABLED=1", "-tags", "seccomp netgo osusergo", "-ldflags", "-s -w -extldflags -static",
-			"-o", shimBinary, "github.com/holt-project/holt/agent/shim"); err != nil {
-			return err
-		}
-	}
-	archive = filepath.Join(dir, "inside.tar")
-	out, err := os.Create(archive)
-	if err != nil {
-		return err
-	}
+// insideProgram returns the path of the program that runs in containers.
+func insideProgram(t *testing.T) string { return testkit.Program(t, "./testdata/inside") }
+
+func importImage(t *testing.T, store *image.Store, spec ociarchive.Spec) {
+	t.Helper()
+	spec.Uncompressed = true
+	out, err := os.Create(filepath.Join(t.TempDir(), "image.tar"))
+	testkit.Must(t, err)
 	defer out.Close()
-	return ociarchive.Write(out, ociarchive.Spec{
-		Name: testImage,
-		Layers: []ociarchive.Layer{{
-			"/inside":     {Source: inside, Mode: 0o755},
-			"/etc/passwd": {Data: []byte("root:x:0:0::/:/\nnobody:x:65534:65534::/:/\n")},
-			"/tmp/keep":   {Data: []byte("")},
-		}},
-		Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}, Env: []string{"FROM_IMAGE=yes"}},
-	})
-}
-
-func build(env string, args ...string) error {
-	cmd := exec.Command("go", append([]string{"build"}, args...)...)
-	cmd.Env = append(os.Environ(), env)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("go build %s: %w\n%s", strings.Join(args, " "), err, out)
-	}
-	return nil
+	testkit.Must(t, ociarchive.Write(out, spec))
+	_, err = store.ImportFile(t.Context(), out.Name())
+	testkit.Must(t, err)
 }
 
 var serial atomic.Int64
@@ -119,18 +75,25 @@ type node struct {
 
 func newNode(t *testing.T, change ...func(*pods.Config)) *node {
 	t.Helper()
+	testkit.RequireRoot(t)
 	dir := t.TempDir()
 	store, err := image.Open(filepath.Join(dir, "images"), image.Options{RetryDelay: time.Millisecond}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := store.ImportFile(t.Context(), archive); err != nil {
-		t.Fatal(err)
-	}
+	importImage(t, store, ociarchive.Spec{
+		Name: testImage,
+		Layers: []ociarchive.Layer{{
+			"/inside":     {Source: insideProgram(t), Mode: 0o755},
+			"/etc/passwd": {Data: []byte("root:x:0:0::/:/\nnobody:x:65534:65534::/:/\n")},
+			"/tmp/keep":   {Data: []byte("")},
+		}},
+		Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}, Env: []string{"FROM_IMAGE=yes"}},
+	})
 	n := &node{T: t, store: store, api: newAPI(), links: &links{}, cfg: pods.Config{
 		NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: filepath.Join(dir, "run"), DataDir: filepath.Join(dir, "data"),
 		LogDir: filepath.Join(dir, "logs"), CgroupRoot: fmt.Sprintf("/holt-pods-test-%d-%d", os.Getpid(), serial.Add(1)),
-		ShimBinary: shimBinary,
+		ShimBinary: testkit.Shim(t),
 		Resolv:     func(*corev1.Pod) (string, error) { return "nameserver 10.96.0.10\n", nil },
 		Timing: pods.Timing{Restart: 20 * time.Millisecond, RestartMax: 50 * time.Millisecond, Pull: 20 * time.Millisecond,
 			PullMax: 50 * time.Millisecond, Retry: 5 * time.Millisecond, RetryMax: 100 * time.Millisecond},

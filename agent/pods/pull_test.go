@@ -3,13 +3,11 @@ package pods_test
 import (
 	"archive/tar"
 	"bytes"
-	"errors"
 	"io"
 	"log"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -33,7 +31,7 @@ import (
 // faultyRegistry serves the tests' program as an image, and answers requests for blobs with a fault as long as there is one.
 func faultyRegistry(t *testing.T) (ref string, fault *atomic.Pointer[http.HandlerFunc]) {
 	t.Helper()
-	program, err := os.ReadFile(filepath.Join(filepath.Dir(archive), "inside"))
+	program, err := os.ReadFile(insideProgram(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,22 +146,11 @@ func TestAContainerIsMadeOfTheImageThatIsWanted(t *testing.T) {
 		return len(s) == 1 && s[0].State.Waiting != nil && s[0].State.Waiting.Reason == "CreateContainerConfigError"
 	})
 	const ofNobody = "holt.local/nobody:1"
-	file := filepath.Join(t.TempDir(), "nobody.tar")
-	out, err := os.Create(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = ociarchive.Write(out, ociarchive.Spec{Name: ofNobody, Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}, User: "65534"},
+	importImage(t, n.store, ociarchive.Spec{Name: ofNobody, Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}, User: "65534"},
 		Layers: []ociarchive.Layer{{
-			"/inside":    {Source: filepath.Join(filepath.Dir(archive), "inside"), Mode: 0o755},
+			"/inside":    {Source: insideProgram(t), Mode: 0o755},
 			"/etc/which": {Data: []byte("nobody's\n")},
 		}}})
-	if err = errors.Join(err, out.Close()); err == nil {
-		_, err = n.store.ImportFile(t.Context(), file)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
 	n.api.change("choosy", func(p *corev1.Pod) { p.Spec.Containers[0].Image = ofNobody })
 	got := n.waitPhase("choosy", corev1.PodSucceeded)
 	if text := n.log("choosy", "main"); text != "nobody's\n" || got.Status.ContainerStatuses[0].RestartCount != 0 {

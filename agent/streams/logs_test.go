@@ -23,15 +23,11 @@ import (
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/shim/crilog"
 	"github.com/holt-project/holt/agent/streams"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		if dir, err := programs(); err == nil && dir != "" {
-			_ = os.RemoveAll(dir)
-		}
-		os.Exit(code)
-	}),
+	goleak.VerifyTestMain(m, goleak.Cleanup(testkit.Exit),
 		// The client's own: one ends with its next ping; one leaks when a connection is refused.
 		goleak.IgnoreTopFunction("k8s.io/client-go/tools/remotecommand.(*heartbeat).start"),
 		goleak.IgnoreAnyFunction("k8s.io/client-go/tools/portforward.(*PortForwarder).handleConnection.func1"),

@@ -9,9 +9,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -24,31 +22,10 @@ import (
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/streams"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 var serial atomic.Int64
-
-// programs builds the shim and what runs in containers, once.
-var programs = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "holt-streams-test-")
-	if err != nil {
-		return "", err
-	}
-	err = errors.Join(
-		build("CGO_ENABLED=0", "-o", filepath.Join(dir, "inside"), "./testdata/inside"),
-		build("CGO_ENABLED=1", "-tags", "seccomp netgo osusergo", "-ldflags", "-s -w -extldflags -static",
-			"-o", filepath.Join(dir, "holt-shim"), "github.com/holt-project/holt/agent/shim"))
-	return dir, err
-})
-
-func build(env string, args ...string) error {
-	cmd := exec.Command("go", append([]string{"build"}, args...)...)
-	cmd.Env = append(os.Environ(), env)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("go build %s: %w\n%s", strings.Join(args, " "), err, out)
-	}
-	return nil
-}
 
 // pod is a real pod, and the node's handler in front of it.
 type pod struct {
@@ -61,15 +38,12 @@ type pod struct {
 
 func newPod(t *testing.T) *pod {
 	t.Helper()
-	built, err := programs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.RequireRoot(t)
 	p := &pod{T: t, dir: t.TempDir()}
 	if err := os.Mkdir(filepath.Join(p.dir, "rootfs"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	program, err := os.ReadFile(filepath.Join(built, "inside"))
+	program, err := os.ReadFile(testkit.Program(t, "./testdata/inside"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +51,7 @@ func newPod(t *testing.T) *pod {
 		t.Fatal(err)
 	}
 	group := fmt.Sprintf("/holt-streams-test-%d-%d", os.Getpid(), serial.Add(1))
-	if p.shim, err = client.Start(t.Context(), client.Launch{Binary: filepath.Join(built, "holt-shim"), Dir: filepath.Join(p.dir, "run"),
+	if p.shim, err = client.Start(t.Context(), client.Launch{Binary: testkit.Shim(t), Dir: filepath.Join(p.dir, "run"),
 		Pod: protocol.Pod{UID: "uid", Name: "web", Hostname: "web", CgroupParent: group}}, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,55 +19,10 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
-// programs built once for all tests.
-var shimBinary, insideBinary string
-
-func TestMain(m *testing.M) { os.Exit(testMain(m)) }
-
-func testMain(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "holt-shim-test-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	if err := buildPrograms(dir); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	code := m.Run()
-	if err := goleak.Find(); code == 0 && err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return code
-}
-
-// buildPrograms builds what runs in containers and, unless HOLT_SHIM names one,
-// the shim.
-func buildPrograms(dir string) error {
-	insideBinary = filepath.Join(dir, "inside")
-	if err := build("CGO_ENABLED=0", "-o", insideBinary, "./testdata/inside"); err != nil {
-		return err
-	}
-	if shimBinary = os.Getenv("HOLT_SHIM"); shimBinary != "" {
-		return nil
-	}
-	shimBinary = filepath.Join(dir, "holt-shim")
-	return build("CGO_ENABLED=1", "-tags", "seccomp netgo osusergo", "-ldflags", "-s -w -extldflags -static",
-		"-o", shimBinary, "github.com/holt-project/holt/agent/shim")
-}
-
-func build(env string, args ...string) error {
-	cmd := exec.Command("go", append([]string{"build"}, args...)...)
-	cmd.Env = append(os.Environ(), env)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("go build %s: %w\n%s", strings.Join(args, " "), err, out)
-	}
-	return nil
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.Cleanup(testkit.Exit)) }
 
 var podNumber atomic.Int64
 
@@ -97,10 +51,11 @@ func newPod(t *testing.T, change ...func(*protocol.Pod)) *pod {
 // preparePod makes everything but the shim.
 func preparePod(t *testing.T, change ...func(*protocol.Pod)) *pod {
 	t.Helper()
+	testkit.RequireRoot(t)
 	uid := fmt.Sprintf("uid-%d-%d", os.Getpid(), podNumber.Add(1))
 	p := &pod{t: t, rootfs: filepath.Join(t.TempDir(), "rootfs")}
 	p.launch = client.Launch{
-		Binary: shimBinary,
+		Binary: testkit.Shim(t),
 		// Longer than a unix address may be.
 		Dir: filepath.Join(t.TempDir(), strings.Repeat("long", 25), "run"),
 		Pod: protocol.Pod{
@@ -116,6 +71,7 @@ func preparePod(t *testing.T, change ...func(*protocol.Pod)) *pod {
 			t.Fatal(err)
 		}
 	}
+	insideBinary := testkit.Program(t, "./testdata/inside")
 	if err := os.Link(insideBinary, filepath.Join(p.rootfs, "inside")); err != nil {
 		data, err := os.ReadFile(insideBinary)
 		if err == nil {

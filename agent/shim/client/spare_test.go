@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestAShimThatWaitsForItsPod(t *testing.T) {
+	testkit.RequireRoot(t)
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	spares := client.NewSpares(shimBinary)
+	spares := client.NewSpares(testkit.Shim(t))
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -46,6 +46,8 @@ type Spec struct {
 	Config ociv1.ImageConfig
 	// Architecture is in Go's spelling. Empty means that of the running program.
 	Architecture string
+	// Uncompressed leaves gzip out, which is slow under the race detector.
+	Uncompressed bool
 }
 
 // epoch is the time of everything in an archive.
@@ -67,13 +69,17 @@ func Write(w io.Writer, spec Spec) error {
 	manifest := ociv1.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ociv1.MediaTypeImageManifest, Layers: []ociv1.Descriptor{},
 	}
+	mediaType := ociv1.MediaTypeImageLayerGzip
+	if spec.Uncompressed {
+		mediaType = ociv1.MediaTypeImageLayer
+	}
 	for i, files := range spec.Layers {
-		plain, packed, err := packLayer(files)
+		plain, packed, err := packLayer(files, spec.Uncompressed)
 		if err != nil {
 			return fmt.Errorf("image %s, layer %d: %w", spec.Name, i+1, err)
 		}
 		image.RootFS.DiffIDs = append(image.RootFS.DiffIDs, digest.FromBytes(plain))
-		manifest.Layers = append(manifest.Layers, b.add(ociv1.MediaTypeImageLayerGzip, packed))
+		manifest.Layers = append(manifest.Layers, b.add(mediaType, packed))
 	}
 	var err error
 	if manifest.Config, err = b.addJSON(ociv1.MediaTypeImageConfig, image); err != nil {
@@ -129,10 +135,13 @@ func (b *blobs) writeLayout(w io.Writer, index ociv1.Index) error {
 	return writeTar(w, files)
 }
 
-func packLayer(files Layer) (plain, packed []byte, err error) {
+func packLayer(files Layer, uncompressed bool) (plain, packed []byte, err error) {
 	var layer, zipped bytes.Buffer
 	if err := writeTar(&layer, files); err != nil {
 		return nil, nil, err
+	}
+	if uncompressed {
+		return layer.Bytes(), layer.Bytes(), nil
 	}
 	z := gzip.NewWriter(&zipped)
 	if _, err := z.Write(layer.Bytes()); err != nil {
