@@ -12,11 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // smallDisk is a file system of its own, gone at the end of the test.
 func smallDisk(t *testing.T, bytes int64) string {
 	t.Helper()
+	testkit.RequireRoot(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("mode=700,size=%d", bytes)); err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -27,8 +28,10 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
+// openStore needs root, because unpacking a layer sets the owners of its files.
 func openStore(t *testing.T, dir string, opts image.Options) *image.Store {
 	t.Helper()
+	testkit.RequireRoot(t)
 	s, err := image.Open(dir, opts, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)

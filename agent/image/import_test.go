@@ -16,6 +16,7 @@ import (
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
@@ -142,6 +143,7 @@ func TestImportFolderTakesGoodArchivesAndNamesBadOnes(t *testing.T) {
 }
 
 func TestImportFolderSkipsWhatDidNotChange(t *testing.T) {
+	testkit.RequireRoot(t)
 	dir, root := t.TempDir(), t.TempDir()
 	archive := writeFile(t, filepath.Join(dir, "x.tar"), small(t, "holt.local/x:1", "one").oci(t))
 	stamp := time.Unix(1000, 0)

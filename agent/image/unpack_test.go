@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // snapshot describes everything below dir, so that a test can tell that nothing of it changed.
@@ -40,6 +41,7 @@ func snapshot(t *testing.T, dir string) []string {
 }
 
 func TestHostileLayersReachNothingOutside(t *testing.T) {
+	testkit.RequireRoot(t)
 	victim := t.TempDir()
 	writeFile(t, filepath.Join(victim, "secret"), []byte("secret"))
 	writeFile(t, filepath.Join(victim, "d/e"), []byte("e"))

@@ -23,6 +23,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/stats"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestMain lets the test's program be a container that is busy.
@@ -92,9 +93,7 @@ func busyPod(t *testing.T, root string) *corev1.Pod {
 }
 
 func TestMeasuresContainers(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root: it makes control groups")
-	}
+	testkit.RequireRoot(t)
 	root := fmt.Sprintf("/holt-stats-test-%d", os.Getpid())
 	pods := []*corev1.Pod{busyPod(t, root), {ObjectMeta: metav1.ObjectMeta{Name: "not there yet", UID: "none"}}}
 	group := func(pod *corev1.Pod) string { return root + "/pod" + string(pod.UID) }
@@ -148,9 +147,7 @@ func TestMeasuresContainers(t *testing.T) {
 
 // A pod that was deleted by force ends beside the one that takes its name.
 func TestPodsOfOneNameHideNoOthers(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root: it makes control groups")
-	}
+	testkit.RequireRoot(t)
 	var pods []*corev1.Pod
 	groups := map[*corev1.Pod]string{}
 	for i, name := range []string{"busy", "busy", "other"} {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func localAt(path string) *corev1.PersistentVolume {
@@ -64,6 +65,7 @@ func TestAClaimIsMounted(t *testing.T) {
 // A mount is seen by the machine's other mount namespaces as soon as it is there. What is done to the volume there or here,
 // such as to take it away, must never be done to its source.
 func TestAVolumeIsNeverAPeerOfItsSource(t *testing.T) {
+	testkit.RequireRoot(t)
 	shared := func() string {
 		dir := t.TempDir()
 		check(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"))
@@ -175,6 +177,7 @@ func TestTheGroupGetsAVolumeThatChanges(t *testing.T) {
 
 // part binds a subPath for the test.
 func part(t *testing.T, root, sub string) (string, error) {
+	testkit.RequireRoot(t)
 	at := filepath.Join(t.TempDir(), "parts", "0")
 	t.Cleanup(func() { _ = unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) })
 	return at, volume.SubPath(root, sub, at)
@@ -239,6 +242,7 @@ func TestNothingEscapesFromASubPath(t *testing.T) {
 
 // A process of the pod swaps a folder for a link to the outside, as fast as it can, while its subPath is prepared.
 func TestNothingEscapesFromASubPathThatIsSwapped(t *testing.T) {
+	testkit.RequireRoot(t)
 	root, outside := t.TempDir(), t.TempDir()
 	check(t, os.WriteFile(filepath.Join(outside, "secret"), nil, 0o600))
 	check(t, os.Mkdir(filepath.Join(root, "dir"), 0o755))

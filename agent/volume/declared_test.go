@@ -11,9 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestADeclaredVolumeIsACopy(t *testing.T) {
+	testkit.RequireRoot(t)
 	root, outside, dir := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "0")
 	data, then := root+"/data", time.Unix(1000, 0)
 	check(t, errors.Join(

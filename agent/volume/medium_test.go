@@ -7,9 +7,12 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestATmpfsStaysOutOfSwapIfTheKernelCan(t *testing.T) {
+	testkit.RequireRoot(t)
 	control, dir := t.TempDir(), t.TempDir()
 	defer unix.Unmount(control, unix.MNT_DETACH)
 	defer unix.Unmount(dir, unix.MNT_DETACH)

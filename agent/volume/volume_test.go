@@ -20,6 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // source is a little API.
@@ -75,6 +76,7 @@ type fixture struct {
 
 func newFixture(t *testing.T, sources ...corev1.VolumeSource) *fixture {
 	t.Helper()
+	testkit.RequireRoot(t)
 	f := &fixture{T: t, dir: t.TempDir(), source: &source{maps: map[string]*corev1.ConfigMap{}, secrets: map[string]*corev1.Secret{}},
 		pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "p"}, Spec: corev1.PodSpec{Containers: []corev1.Container{{}}}}}
 	f.restart()

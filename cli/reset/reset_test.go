@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/kernel"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -37,6 +38,7 @@ func shell(t *testing.T, dir, script string) string {
 }
 
 func TestForeignDataStays(t *testing.T) {
+	testkit.RequireRoot(t)
 	const dirEnv = "HOLT_TEST_RESET_DIR"
 	dir := os.Getenv(dirEnv)
 	if dir == "" {

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestDownRemovesEverything(t *testing.T) {
@@ -140,6 +141,7 @@ func TestDownTouchesNothingOfOthers(t *testing.T) {
 }
 
 func TestForwardingThatWasOnStaysOn(t *testing.T) {
+	testkit.RequireRoot(t)
 	const file = "/proc/sys/net/ipv4/ip_forward"
 	must(t, os.WriteFile(file, []byte("1"), 0))
 	t.Cleanup(func() { must(t, os.WriteFile(file, []byte("0"), 0)) })

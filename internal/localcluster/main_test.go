@@ -22,6 +22,7 @@ import (
 
 	"github.com/holt-project/holt/cli"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 const (
@@ -44,6 +45,9 @@ func TestMain(m *testing.M) {
 		case "up", "down", "hosts", "host":
 			os.Exit(cli.Main(os.Args[1:]))
 		}
+	}
+	if os.Geteuid() != 0 {
+		os.Exit(m.Run()) // the tests that need a machine of their own call testkit.RequireRoot
 	}
 	if os.Getenv(isolatedEnv) == "" {
 		os.Exit(runIsolated())
@@ -145,6 +149,7 @@ func up(t *testing.T, o localcluster.Options) *localcluster.Cluster {
 // checkNothingLeft compares the machine when the test ends with how it is now.
 func checkNothingLeft(t *testing.T) {
 	t.Helper()
+	testkit.RequireRoot(t)
 	before := inventory(t)
 	t.Cleanup(func() {
 		// Without an entry of this process: none at all, or none but those of others that are at work just then.

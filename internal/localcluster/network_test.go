@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // inHost runs f, which must not start goroutines that open sockets, on a thread in the host's network namespace.
@@ -51,6 +52,7 @@ func inNamespace(t *testing.T, ns netns.NsHandle, f func()) {
 // newOutside makes a network beyond the machine, 192.0.2.2 behind the machine's 192.0.2.1, and listens there.
 func newOutside(t *testing.T) net.Listener {
 	t.Helper()
+	testkit.RequireRoot(t)
 	var ns netns.NsHandle
 	var listener net.Listener
 	own, err := netns.Get()

@@ -24,6 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestUpRunsEveryHost(t *testing.T) {
@@ -214,6 +215,7 @@ func TestClustersRunSideBySide(t *testing.T) {
 }
 
 func TestTakenSubnetsAreAvoided(t *testing.T) {
+	testkit.RequireRoot(t)
 	taken := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "taken"}}
 	must(t, netlink.LinkAdd(taken))
 	t.Cleanup(func() { must(t, netlink.LinkDel(taken)) })

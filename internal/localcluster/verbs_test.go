@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // alive is false for a zombie: an orphan's is for the machine's init to reap.
@@ -208,6 +209,7 @@ func TestVerbsNameWhatIsUnknown(t *testing.T) {
 
 // TestPureCgroupV2 repeats the tests that depend on cgroups where version 2 is all there is.
 func TestPureCgroupV2(t *testing.T) {
+	testkit.RequireRoot(t)
 	if os.Getenv(pureV2Env) != "" {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/shim/cgroup"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestMain lets the test's program join a group and stay there, as a child.
@@ -54,6 +55,7 @@ func timeout(t *testing.T) context.Context {
 // member starts a process in the group.
 func member(t *testing.T, g *cgroup.Group) *exec.Cmd {
 	t.Helper()
+	testkit.RequireRoot(t)
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), "JOIN_CGROUP="+g.Path())
 	out, err := cmd.StdoutPipe()

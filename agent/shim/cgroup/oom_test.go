@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // cgroup.events stands in for memory.events. The kernel announces changes of both alike, and it needs no controller.
 func TestAnEventsFileWakesItsWatch(t *testing.T) {
+	testkit.RequireRoot(t)
 	mounts, err := mounted()
 	if err != nil {
 		t.Fatal(err)

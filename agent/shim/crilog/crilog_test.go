@@ -17,6 +17,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/agent/shim/crilog"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func open(t *testing.T, max int64) (*crilog.Log, string) {
@@ -197,6 +198,7 @@ func TestRefusesWhatIsNotAFileOfItsOwn(t *testing.T) {
 
 // A log that cannot be written loses text; the container never waits for it.
 func TestAFullDiskStopsNobody(t *testing.T) {
+	testkit.RequireRoot(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
 		t.Fatal(err)

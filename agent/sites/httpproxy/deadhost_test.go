@@ -12,10 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // A node without power sends no reset, so its pooled connections look sound.
 func TestPooledConnectionToADeadHost(t *testing.T) {
+	testkit.RequireRoot(t)
 	t.Parallel()
 	eachProtocol(t, func(t *testing.T, s *site, _ []routing.Backend) {
 		t.Parallel()
@@ -38,6 +40,7 @@ func TestPooledConnectionToADeadHost(t *testing.T) {
 }
 
 func TestBackendMayPauseAnUpload(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	s := newSite(t, Config{ackTimeout: time.Second / 2})
 	s.route(&routing.Rule{Backends: to("web")})

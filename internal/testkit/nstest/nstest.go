@@ -15,6 +15,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // NS is one network namespace. It is gone when its test ends and the last socket in it is closed.
@@ -23,9 +25,10 @@ type NS struct {
 	nl *netlink.Handle
 }
 
-// New makes a namespace whose loopback is up.
+// New makes a namespace whose loopback is up. It needs root: see testkit.RequireRoot.
 func New(t testing.TB) *NS {
 	t.Helper()
+	testkit.RequireRoot(t)
 	fd, err := create()
 	if err != nil {
 		t.Fatalf("make a network namespace: %v", err)
