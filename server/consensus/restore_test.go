@@ -14,7 +14,10 @@ import (
 // rest, with what was staged, as a snapshot.
 func TestARestoreGoesThroughTheLog(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, func(cfg *consensus.Config) { cfg.SnapshotTrailing = 1 })
+	c := newCluster(t, 3, func(cfg *consensus.Config) {
+		steady(cfg) // an election would leave the outcome of a command unknown
+		cfg.SnapshotTrailing = 1
+	})
 	c.write(create(t, "a", "old"))
 	var saved bytes.Buffer
 	if _, err := c.leader().store.View().WriteTo(&saved); err != nil {
