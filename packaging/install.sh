@@ -12,7 +12,7 @@ fail() {
 }
 
 # Every user can read the arguments of a process, so the script starts again with the token in its environment.
-moved= pending=
+moved='' pending=''
 for argument; do
 	shift
 	case $pending$argument in
