@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func large(namespace, name string, bytes int) object {
@@ -194,6 +195,7 @@ func TestEncodersTogether(t *testing.T) {
 
 // An object may be as large as an entry of the log, and a snapshot much larger.
 func TestSnapshotOfLargeObjects(t *testing.T) {
+	testkit.WithoutRace(t)
 	s := newStore()
 	for i := range 10 {
 		apply(t, s, create(large("ns", fmt.Sprint(i), 3<<20)))

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // asked is op as part of a request.
@@ -123,6 +124,7 @@ func TestVoidEndsARequest(t *testing.T) {
 }
 
 func TestOutcomesAreBounded(t *testing.T) {
+	testkit.WithoutRace(t)
 	s := newStore()
 	apply(t, s, create(cm("ns", "a", "")))
 	const batch = 512

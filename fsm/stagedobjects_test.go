@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // split returns the pieces of a snapshot, and the Replace that follows them.
@@ -51,6 +52,7 @@ func values(s *fsm.Store) (out []string) {
 // TestStagedObjectsEqualStagedBytes: both ways restore the same objects, while writes go on and whenever a server gets
 // the state as a snapshot.
 func TestStagedObjectsEqualStagedBytes(t *testing.T) {
+	testkit.WithoutRace(t)
 	rapid.Check(t, func(r *rapid.T) {
 		requests := byte(0)
 		write := func(stores ...*fsm.Store) {
@@ -161,6 +163,7 @@ func TestObjectsStagedWrongly(t *testing.T) {
 
 // A log that older releases have written must give their result again.
 func TestStagedBytesKeepTheirBound(t *testing.T) {
+	testkit.WithoutRace(t)
 	s := newStore()
 	piece := make([]byte, fsm.MaxPiece)
 	for at := 0; at <= fsm.MaxStaged; at += len(piece) {

@@ -10,9 +10,12 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestTheImagesImportAndRun(t *testing.T) {
+	testkit.Slow(t)
+	testkit.RequireRoot(t)
 	out := t.TempDir()
 	// As the program of its own that it is: a test links packages that it may lack.
 	if output, err := exec.Command("go", "run", ".", "-o", out).CombinedOutput(); err != nil {

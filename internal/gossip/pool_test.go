@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // A probe of a stopped member waits for its timeout, also after Shutdown.
@@ -75,6 +76,7 @@ func (m member) await(t *testing.T, what string, ok func() bool) {
 }
 
 func TestPool(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	a, b, c := address(), address(), address()
 	hole, err := net.Listen("tcp", "127.0.0.1:0") // answers nothing, and must hold nobody up

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 const day = 24 * time.Hour
@@ -24,6 +25,7 @@ func pass(d time.Duration) {
 
 // TestHolderRenews lets more than a year pass, at first with an authority that does not answer.
 func TestHolderRenews(t *testing.T) {
+	testkit.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		ca := authority(t)
 		h, err := pki.NewHolder(issue(t, ca, pki.Subject{User: "system:node:n1", Groups: []string{"system:nodes"}, DNS: []string{"n1"}}))

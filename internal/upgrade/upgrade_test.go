@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
@@ -137,6 +138,7 @@ func (m machine) try(version, timeout string) {
 }
 
 func TestUpgradesKeepTheProcessAndItsSockets(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	m := newMachine(t)
 	process, ended := m.start("", "")
@@ -178,6 +180,7 @@ func TestAFailedBinaryGoesBack(t *testing.T) {
 }
 
 func TestAStopDuringATrialIsFinal(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	m := newMachine(t)
 	process, ended := m.start("", "")
@@ -194,6 +197,7 @@ func TestAStopDuringATrialIsFinal(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	m, optedOut := newMachine(t), newMachine(t)
 	m.start("", "")

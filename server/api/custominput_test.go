@@ -7,6 +7,8 @@ import (
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // manyFields is the schema of an object with n equal fields.
@@ -19,6 +21,8 @@ func manyFields(n int, each string) string {
 }
 
 func TestBadSchemas(t *testing.T) {
+	testkit.Slow(t)
+	testkit.WithoutRace(t)
 	c := newCustomCluster(t)
 	for want, spec := range map[string]string{
 		"type: Required value":                  `{type: object, properties: {a: {}}}`,
@@ -62,6 +66,8 @@ func TestBadDefinitions(t *testing.T) {
 }
 
 func TestDefinitionWithTenThousandFields(t *testing.T) {
+	testkit.Slow(t)
+	testkit.WithoutRace(t)
 	c := newWidgetCluster(t, manyFields(10_000, "{type: string}"))
 	c.must("POST", widgets, widget("a", `{"f9999":"x","f10000":"x"}`), 201).has(t, `"spec":{"f9999":"x"}`)
 	if size := c.store.Stats().ObjectBytes; size > 400<<10 {
@@ -70,6 +76,7 @@ func TestDefinitionWithTenThousandFields(t *testing.T) {
 }
 
 func TestExplodingPatterns(t *testing.T) {
+	testkit.WithoutRace(t)
 	c := newWidgetCluster(t, `{type: object, properties: {nested: {type: string, pattern: "^(a+)+$"}, large: {type: string, pattern: "(a?){1000}b"}}}`)
 	long := strings.Repeat("a", 100_000)
 	c.must("POST", widgets, widget("a", `{"nested":"`+long+`!"}`), 422).has(t, "should match")
@@ -81,6 +88,7 @@ func TestExplodingPatterns(t *testing.T) {
 }
 
 func TestExplodingPatternsInLoops(t *testing.T) {
+	testkit.WithoutRace(t)
 	c := newWidgetCluster(t, manyFields(1, `{type: array, maxItems: 50, items: {type: string, maxLength: 20000},
 		x-kubernetes-validations: [{rule: "self.all(x, x.matches('^a|(a?){1000}b'))"}]}`))
 	list := func(items, length int) string {
@@ -92,11 +100,13 @@ func TestExplodingPatternsInLoops(t *testing.T) {
 }
 
 func TestRuleThatCostsTooMuchAtRunTime(t *testing.T) {
+	testkit.WithoutRace(t)
 	c := newWidgetCluster(t, manyFields(1, `{type: string, maxLength: 20000, x-kubernetes-validations: [{rule: "self.contains('`+strings.Repeat("a", 10_000)+`')"}]}`))
 	c.must("POST", widgets, widget("a", `{"f0":"`+strings.Repeat("a", 20_000)+`"}`), 422).has(t, "cost limit exceeded")
 }
 
 func TestDeepNesting(t *testing.T) {
+	testkit.WithoutRace(t)
 	c := newWidgetCluster(t, widgetSpec)
 	nested := func(depth int) string {
 		return widget("a", strings.Repeat(`{"free":`, depth)+"1"+strings.Repeat("}", depth))

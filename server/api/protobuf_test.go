@@ -10,12 +10,14 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/kinds"
 )
 
 // A stored object's protobuf is that of its decoded form, for every kind and whatever the length of its metadata: around
 // 128 and 16384 bytes the length itself grows by a byte.
 func TestProtobufIsThatOfTheObject(t *testing.T) {
+	testkit.WithoutRace(t)
 	c := newCluster(t)
 	for _, k := range kinds.Builtin().All() {
 		namespace, path := "", "/apis/"+k.GVK.Group+"/"+k.GVK.Version+"/"

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // faulty is the leader's side of the connection, which loses attempts of writes.
@@ -80,6 +81,7 @@ func faultyPair(t *testing.T) (leader, follower *cluster, f *faulty) {
 // Whether the leader is lost before or after it has applied a write, the client gets the answer that it would have got,
 // and the write is carried out once.
 func TestWritesAreRepeated(t *testing.T) {
+	testkit.Slow(t)
 	grace := "/api/v1/namespaces/default/pods"
 	jsonPatch, merge := "application/json-patch+json", "application/merge-patch+json"
 	for _, tc := range []struct {

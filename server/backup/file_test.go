@@ -12,10 +12,12 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 )
 
 func TestFiles(t *testing.T) {
+	testkit.WithoutRace(t)
 	ring := newRing(t)
 	c := newCluster(t, many(20000)...) // several frames
 	for name, r := range map[string]encryption.Ring{"plain": {}, "sealed": ring} {
@@ -66,6 +68,7 @@ func TestSealedFilesNeedTheirRing(t *testing.T) {
 }
 
 func TestDamagedFiles(t *testing.T) {
+	testkit.WithoutRace(t)
 	ring := newRing(t)
 	for _, r := range []encryption.Ring{{}, ring} {
 		data := save(t, newCluster(t, many(30)...), r)

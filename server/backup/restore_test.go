@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 )
 
@@ -103,6 +104,7 @@ func TestOneRestoreAtATime(t *testing.T) {
 
 // TestAnInterruptedRestoreIsDropped: whether its client goes away or another leader has begun to clean up.
 func TestAnInterruptedRestoreIsDropped(t *testing.T) {
+	testkit.Slow(t)
 	data := save(t, newCluster(t, many(60000)...), encryption.Ring{})
 	ctx, cancel := context.WithCancel(t.Context())
 	c := newCluster(t, "mine")

@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -43,6 +44,8 @@ func heavy(t *testing.T, n int, content io.Reader) *cluster {
 }
 
 func TestOnlyLargeBackupsAreStagedAsObjects(t *testing.T) {
+	testkit.Slow(t)
+	testkit.WithoutRace(t)
 	ring := newRing(t)
 	random := save(t, heavy(t, 9, rand.NewChaCha8([32]byte{})), ring)
 	for name, test := range map[string]struct {
@@ -66,6 +69,8 @@ func TestOnlyLargeBackupsAreStagedAsObjects(t *testing.T) {
 }
 
 func TestAFailedLargeRestoreChangesNothing(t *testing.T) {
+	testkit.Slow(t)
+	testkit.WithoutRace(t)
 	ring := newRing(t)
 	good := save(t, heavy(t, 10, rand.NewChaCha8([32]byte{})), ring)
 	damaged := bytes.Clone(good)

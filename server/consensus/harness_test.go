@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/consensus"
 )
 
@@ -204,6 +205,7 @@ func steady(c *consensus.Config) { c.Timing.Heartbeat = 3 * time.Second }
 // newCluster starts servers s0, s1, ... and waits until each has joined.
 func newCluster(t testing.TB, size int, tune func(*consensus.Config)) *cluster {
 	t.Helper()
+	testkit.Slow(t)
 	c := &cluster{t: t, net: newNetwork(), tune: tune}
 	t.TempDir() // the first call registers the removal of all folders, which must follow the servers' end
 	t.Cleanup(c.close)

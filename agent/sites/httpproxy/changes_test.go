@@ -11,9 +11,11 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestChangesUnderLoadLoseNothing(t *testing.T) {
+	testkit.Slow(t)
 	eachProtocol(t, func(t *testing.T, s *site, web []routing.Backend) {
 		old := &http.Server{Handler: echo("")}
 		s.endpoints("web", s.start(old))

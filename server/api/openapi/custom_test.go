@@ -12,6 +12,7 @@ import (
 	models "k8s.io/kube-openapi/pkg/util/proto"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/api/catalog"
 	"github.com/holt-project/holt/server/api/document"
 	"github.com/holt-project/holt/server/api/openapi"
@@ -74,6 +75,7 @@ func TestCustomResourceInVersion3(t *testing.T) {
 }
 
 func TestMergedVersion2(t *testing.T) {
+	testkit.WithoutRace(t)
 	gv := schema.GroupVersion{Group: "remote.example.com", Version: "v1"}
 	if _, err := openapi.ExtractV2(gv, []byte(strings.Replace(remoteV2, "#/definitions/io", "#/definitions/no", 1))); err == nil {
 		t.Error("a document with a dangling reference is accepted")

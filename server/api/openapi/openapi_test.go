@@ -15,6 +15,7 @@ import (
 	"k8s.io/kube-openapi/pkg/spec3"
 	"k8s.io/kube-openapi/pkg/validation/spec"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/api/catalog"
 	"github.com/holt-project/holt/server/api/openapi"
 	"github.com/holt-project/holt/server/kinds"
@@ -73,11 +74,18 @@ func pathOf(gv schema.GroupVersion) string {
 	return "apis/" + gv.String()
 }
 
+// decoded holds the documents of version 3 by their URLs, which contain a hash of the content.
+var decoded = map[string]*spec3.OpenAPI{}
+
 func version3(t *testing.T, d *openapi.Docs, gv schema.GroupVersion) *spec3.OpenAPI {
 	t.Helper()
-	doc := &spec3.OpenAPI{}
-	decode(t, get(t, d, index(t, d)[pathOf(gv)]), doc)
-	return doc
+	url := index(t, d)[pathOf(gv)]
+	if decoded[url] == nil {
+		doc := &spec3.OpenAPI{}
+		decode(t, get(t, d, url), doc)
+		decoded[url] = doc
+	}
+	return decoded[url]
 }
 
 // gvkOf reads the extension of an operation, as kubectl does.
@@ -93,6 +101,7 @@ func gvkOf(t *testing.T, extensions spec.Extensions) schema.GroupVersionKind {
 // kubectl sends fieldValidation and dryRun only to a server whose patch of the kind has them, and looks at whichever
 // patch of the kind it finds first.
 func TestEveryPatchHasWhatKubectlLooksFor(t *testing.T) {
+	testkit.WithoutRace(t)
 	d := docs(t)
 	for _, k := range kinds.Builtin().Served() {
 		patches := 0
@@ -121,6 +130,7 @@ func TestEveryPatchHasWhatKubectlLooksFor(t *testing.T) {
 
 // kubectl explain finds a resource's kind at its path, and the schema by the kind.
 func TestEveryKindCanBeExplained(t *testing.T) {
+	testkit.WithoutRace(t)
 	d := docs(t)
 	for _, k := range kinds.Builtin().Served() {
 		doc := version3(t, d, k.GVK.GroupVersion())
@@ -180,6 +190,7 @@ func references(value any, into map[string]bool) {
 }
 
 func TestReferencesResolve(t *testing.T) {
+	testkit.WithoutRace(t)
 	d := docs(t)
 	urls := map[string]string{"v2": "/openapi/v2"}
 	for path, url := range index(t, d) {
@@ -207,6 +218,7 @@ func TestReferencesResolve(t *testing.T) {
 }
 
 func TestOperationsHaveNamesOfTheirOwn(t *testing.T) {
+	testkit.WithoutRace(t)
 	var doc spec.Swagger
 	decode(t, get(t, docs(t), "/openapi/v2"), &doc)
 	seen := map[string]string{}
@@ -238,6 +250,7 @@ func TestOperationsHaveNamesOfTheirOwn(t *testing.T) {
 }
 
 func TestSchemas(t *testing.T) {
+	testkit.WithoutRace(t)
 	d := docs(t)
 	var v2 struct{ Definitions map[string]any }
 	decode(t, get(t, d, "/openapi/v2"), &v2)
@@ -288,6 +301,7 @@ func TestSchemas(t *testing.T) {
 }
 
 func TestProtobufIsTheSameDocument(t *testing.T) {
+	testkit.WithoutRace(t)
 	d := docs(t)
 	w := get(t, d, "/openapi/v2", "Accept", "application/com.github.proto-openapi.spec.v2@v1.0+protobuf")
 	var parsed openapiv2.Document
@@ -305,6 +319,7 @@ func TestProtobufIsTheSameDocument(t *testing.T) {
 }
 
 func TestHashesAndTags(t *testing.T) {
+	testkit.WithoutRace(t)
 	d := docs(t)
 	url := index(t, d)["api/v1"]
 	w := get(t, d, url)
@@ -323,6 +338,7 @@ func TestHashesAndTags(t *testing.T) {
 }
 
 func TestPathsAreServed(t *testing.T) {
+	testkit.WithoutRace(t)
 	d := docs(t)
 	for _, path := range index(t, d) {
 		if w := get(t, d, path); w.Code != http.StatusOK {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/consensus/simulate"
 )
 
@@ -27,6 +28,8 @@ var (
 // TestSimulate runs clusters in several processes: one for each core, because a cluster runs faster on one core than on
 // two, and because a library that panics must not take the report with it.
 func TestSimulate(t *testing.T) {
+	testkit.Slow(t)
+	testkit.WithoutRace(t)
 	if *stride > 0 {
 		work(t)
 		return

@@ -26,6 +26,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/acmetest"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/controllertest"
@@ -53,6 +54,7 @@ func (f *fixture) Write(line []byte) (int, error) {
 }
 
 func newFixture(t *testing.T, o acmetest.Options) *fixture {
+	testkit.Slow(t)
 	t.Parallel()
 	f := &fixture{t: t, c: controllertest.New(t)}
 	f.c.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: metav1.NamespaceSystem}})

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"pgregory.net/rapid"
 
+	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/daemonset"
 	"github.com/holt-project/holt/server/controllers/podutil"
@@ -245,6 +246,7 @@ func TestPodsOfNodesThatAreGone(t *testing.T) {
 // Whatever nodes, users and the order of steps do: never two pods of one template on a node, never fewer that serve
 // than the update allows by its own doing, and one on each node in the end.
 func TestProperty(t *testing.T) {
+	testkit.WithoutRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		surge := rapid.Int32Range(0, 2).Draw(rt, "surge")
 		unavailable := int32(0)

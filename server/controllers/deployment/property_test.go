@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"pgregory.net/rapid"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
@@ -20,6 +21,7 @@ import (
 // Whatever users, nodes and the order of steps do, the controllers never take a rollout above replicas+maxSurge pods
 // nor below replicas-maxUnavailable available ones; and in the end there is what was asked for.
 func TestRolloutStaysWithinItsBounds(t *testing.T) {
+	testkit.WithoutRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		maxSurge := rapid.Int32Range(0, 3).Draw(rt, "surge")
 		maxUnavailable := rapid.Int32Range(0, 3).Draw(rt, "unavailable")
@@ -186,6 +188,7 @@ func (m *machine) complete() {
 
 // Recreate never lets pods of two templates run at the same time.
 func TestRecreateProperty(t *testing.T) {
+	testkit.WithoutRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := ct.New(rt)
 		c.Now = time.Now().Truncate(time.Second)

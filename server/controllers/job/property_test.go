@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/podgc"
 )
@@ -21,6 +22,7 @@ var errLost = errors.New("the proposal was lost")
 // However pods end, are deleted and writes are lost, each pod counts once: what the status says at the end is how many
 // ended, and there are never more pods than wanted.
 func TestCountsEachPodOnce(t *testing.T) {
+	testkit.WithoutRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		parallelism := rapid.Int32Range(1, 4).Draw(rt, "parallelism")
 		completions := rapid.Int32Range(1, 6).Draw(rt, "completions")

@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodehealth"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
@@ -79,6 +80,8 @@ var outages = map[string]outage{
 
 // TestOutages runs the detector and both controllers in virtual time.
 func TestOutages(t *testing.T) {
+	testkit.WithoutRace(t)
+	testkit.Slow(t)
 	for name, o := range outages {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

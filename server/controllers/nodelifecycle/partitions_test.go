@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // partition puts each node on a side. leading is the side that has a majority of the servers, if any side has.
@@ -99,6 +101,7 @@ func allPartitions(t *testing.T) error {
 }
 
 func TestAllPartitions(t *testing.T) {
+	testkit.WithoutRace(t)
 	if err := allPartitions(t); err != nil {
 		t.Error(err)
 	}
@@ -144,6 +147,8 @@ func storms(t *testing.T, seeds uint64) (err error) {
 }
 
 func TestStorms(t *testing.T) {
+	testkit.Slow(t)
+	testkit.WithoutRace(t)
 	if err := storms(t, 100); err != nil {
 		t.Error(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"pgregory.net/rapid"
 
+	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/statefulset"
@@ -18,6 +19,7 @@ import (
 // Whatever users, nodes and the order of steps do: in order, a pod is only made when all before it are available, and
 // only the last one goes; an update takes no more pods that serve than it may; and in the end there is what was asked for.
 func TestProperty(t *testing.T) {
+	testkit.WithoutRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		ordered := rapid.Bool().Draw(rt, "ordered")
 		unavailable := rapid.Int32Range(1, 3).Draw(rt, "unavailable")
