@@ -2,25 +2,65 @@
 
 FUZZTIME    ?= 20s
 HOURS       ?= 50
+# More flags for go test in check and unit. TESTFLAGS=-count=1 ignores cached results.
+TESTFLAGS   ?=
 
 # libcontainer does not compile without cgo, and everything else is built without it: each is read as it is built.
 PURE = $$(go list ./... | grep -vE '/agent/shim(/|$$)')
+UNITS = $$(go list ./... | grep -vE '/holt/e2e(/|$$)')
+# The packages below e2e whose tests need no cluster.
+E2E_UNITS := ./e2e/bench/... ./e2e/chaos/judge ./e2e/torture/...
 
-lint: shim ## gofmt, go vet and staticcheck
+# Files that end with .sh or begin with the #! of a shell. find works in a source archive too, which git does not.
+SCRIPTS = $$(find . \( -path ./bin -o -name .git -o -name .vagrant \) -prune -o -type f \( -name '*.sh' -o ! -name '*.*' \) \
+	-exec awk 'FILENAME ~ /\.sh$$/ || /^\043!.*[ \/](ba)?sh( |$$)/ { print FILENAME } { nextfile }' {} +)
+
+# lint has vetted the tests already, and a binary without debug information links in half the time.
+# Many tests wait more than they compute, so two packages run for each core.
+GO_TEST = go test -vet=off -ldflags='-s -w' -p $$((2 * $$(nproc))) $(TESTFLAGS)
+
+# $(call without,WHAT,PACKAGES) says what lint leaves out for want of a program. Under make test, nothing may be left out.
+without = echo 'make: lint leaves out $(1); on Debian, install $(2)' >&2; $(if $(COMPLETE),exit 1,true)
+test: COMPLETE := yes
+test: TEST_PACKAGES += shellcheck
+
+check: lint ## lint and the quick tests; needs no root, installs nothing
+	$(GO_TEST) -short $(UNITS) $(E2E_UNITS)
+	@echo 'make check has skipped the slow tests$(if $(filter 0,$(shell id -u)),, and the tests that need root); make test runs them.'
+
+lint: ## gofmt, go vet, staticcheck and shellcheck
 	@unformatted=$$(gofmt -l .); \
 	[ -z "$$unformatted" ] || { printf 'not formatted; run gofmt -w on:\n%s\n' "$$unformatted" >&2; exit 1; }
 	go vet $(PURE)
-	$(SHIM_ENV) go vet -tags '$(SHIM_TAGS)' ./agent/shim/...
 	cd packaging/kubectl && go vet .
 	go -C packaging/tools vet .
 	go tool staticcheck $(PURE)
 	staticcheck=$$(go tool -n staticcheck); cd packaging/tools && "$$staticcheck" .
+	@if command -v "$$(go env CC)" >/dev/null && pkg-config --exists libseccomp 2>/dev/null; then $(MAKE) lint-shim; \
+	else $(call without,agent/shim,$(BUILD_PACKAGES)); fi
+	@if command -v shellcheck >/dev/null; then $(MAKE) lint-scripts; else $(call without,the shell scripts,shellcheck); fi
+
+lint-shim:
+	$(SHIM_ENV) go vet -tags '$(SHIM_TAGS)' ./agent/shim/...
 	$(SHIM_ENV) "$$(CGO_ENABLED=0 go tool -n staticcheck)" -tags '$(SHIM_TAGS)' ./agent/shim/...
 
+lint-scripts:
+	shellcheck --external-sources --source-path=SCRIPTDIR $(SCRIPTS)
+
+# The tests that call testkit.WithoutRace, as a pattern for -run and their packages.
+WITHOUT_RACE = $$(grep -rlF --include='*_test.go' 'testkit.WithoutRace(' . | xargs awk ' \
+	/^func / { name = $$2; sub(/\(.*/, "", name) } \
+	/testkit\.WithoutRace\(/ { dir = FILENAME; sub(/[^\/]*$$/, "", dir); dirs = dirs " " dir; names = names "|^" name "$$" } \
+	END { print substr(names, 2) dirs }')
+
 # The race detector is C code, and with cgo on the tests see the shim's packages as the shim is built.
-unit: shim test-packages ## the tests of all packages, under the race detector
-	CGO_ENABLED=1 go test -race -tags seccomp -timeout 15m $$(go list ./... | grep -v '^github.com/holt-project/holt/e2e')
-	go test -tags failpoints -run Killed ./agent/pods ./agent/image
+# By default, a program with the detector sleeps for a second before it exits.
+unit: export HOLT_TEST_ROOT := 1
+unit: export HOLT_SHIM := $(CURDIR)/$(SHIM)
+unit: shim test-packages ## the tests of all packages, under the race detector; needs root
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags seccomp -timeout 15m $(UNITS)
+	$(GO_TEST) -run $(WITHOUT_RACE)
+	$(GO_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image
 	go -C packaging/tools test .
 
 # go fuzzes one test at a time.
