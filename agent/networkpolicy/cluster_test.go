@@ -23,6 +23,7 @@ import (
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -30,13 +31,6 @@ var (
 	dnsAddr = netip.MustParseAddrPort("10.43.0.10:53")
 	quiet   = slog.New(slog.DiscardHandler)
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func prefixes(format string, args ...any) (out dualstack.Prefixes) {
 	for word := range strings.FieldsSeq(fmt.Sprintf(format, args...)) {
@@ -102,7 +96,7 @@ func newCluster(t *testing.T) *cluster {
 	for _, n := range c.nodes {
 		c.start(t, n)
 		n.enforcer.PoliciesListed()
-		must(t, n.net.SetPeers(peers))
+		testkit.Must(t, n.net.SetPeers(peers))
 	}
 	c.setNamespace("kube-system", map[string]string{corev1.LabelMetadataName: "kube-system"})
 	for i := range 9 {
@@ -116,7 +110,7 @@ func newCluster(t *testing.T) *cluster {
 
 func (c *cluster) start(t *testing.T, n *node) {
 	pods, services, subnets := prefixes("10.42.0.0/16 fd00:42::/56"), prefixes("10.43.0.0/16 fd00:43::/112"), dualstack.PodSubnets(n.object)
-	must(t, n.host.ns.Do(func() (err error) {
+	testkit.Must(t, n.host.ns.Do(func() (err error) {
 		n.net, err = network.Setup(t.Context(), network.Config{Node: n.host.name, NodeIPs: n.host.addrs, PodCIDRs: subnets,
 			ClusterCIDRs: pods, ServiceCIDRs: services, StateDir: t.TempDir(), Overlay: network.OverlayAlways}, quiet)
 		return err
@@ -129,7 +123,7 @@ func (c *cluster) start(t *testing.T, n *node) {
 		Nodes: func() []*corev1.Node { return []*corev1.Node{c.nodes[0].object, c.nodes[1].object} },
 		DNS:   dns.New(dns.Config{Domain: "cluster.local"}, quiet), DNSAddr: dnsAddr,
 		Permits: n.enforcer.Permits, Changed: n.enforcer.SetDestination}, quiet)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(n.proxy.Close)
 }
 
@@ -159,7 +153,7 @@ func (c *cluster) newEnforcer(t *testing.T, n *node) *networkpolicy.Enforcer {
 			n.watching = true
 			return func() { n.watching = false }
 		}}, slog.New(slog.NewTextHandler(t.Output(), nil)))
-	must(t, err)
+	testkit.Must(t, err)
 	for _, other := range c.nodes {
 		e.SetNode(nil, other.object)
 	}
@@ -169,7 +163,7 @@ func (c *cluster) newEnforcer(t *testing.T, n *node) *networkpolicy.Enforcer {
 func (c *cluster) sync(t *testing.T) {
 	t.Helper()
 	for _, n := range c.nodes {
-		must(t, networkpolicy.AwaitPolicies(t.Context(), nil, n.enforcer, nil, true))
+		testkit.Must(t, networkpolicy.AwaitPolicies(t.Context(), nil, n.enforcer, nil, true))
 	}
 }
 
@@ -187,7 +181,7 @@ func (c *cluster) addPod(t *testing.T, n *node, namespace, name string) {
 		web = 81
 	}
 	leased, err := n.net.Attach(t.Context(), namespace+name, ns.Path())
-	must(t, err)
+	testkit.Must(t, err)
 	p := newHost(t, namespace+name, ns, leased)
 	p.node, p.pod = n, &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID(p.name)},
@@ -212,7 +206,7 @@ func (c *cluster) label(p *host, labels map[string]string) {
 func (c *cluster) setPolicy(t *testing.T, namespace, name, spec string) {
 	t.Helper()
 	np := &networkingv1.NetworkPolicy{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
-	must(t, yaml.UnmarshalStrict([]byte("{"+spec+"}"), &np.Spec))
+	testkit.Must(t, yaml.UnmarshalStrict([]byte("{"+spec+"}"), &np.Spec))
 	if c.policies[namespace+name] = np; spec == "" {
 		delete(c.policies, namespace+name)
 	}

@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -62,7 +63,7 @@ func newHost(t *testing.T, name string, ns *nstest.NS, addrs dualstack.Addrs) *h
 				}
 			})
 		}
-		must(t, ns.Do(func() error {
+		testkit.Must(t, ns.Do(func() error {
 			raw, err := net.ListenPacket([]string{"ip4:132", "ip6:132"}[family], addr.String())
 			if err == nil {
 				t.Cleanup(func() { _ = raw.Close() })
@@ -97,7 +98,7 @@ func sockaddr(addr netip.Addr, port uint16) (domain int, _ unix.Sockaddr) {
 func (p *probe) send(t *testing.T) {
 	domain, to := sockaddr(p.to.Addr(), p.to.Port())
 	kind := map[corev1.Protocol][2]int{tcp: {unix.SOCK_STREAM}, udp: {unix.SOCK_DGRAM}, sctp: {unix.SOCK_RAW, unix.IPPROTO_SCTP}}[p.protocol]
-	must(t, p.from.ns.Do(func() (err error) {
+	testkit.Must(t, p.from.ns.Do(func() (err error) {
 		p.fd, err = unix.Socket(domain, kind[0]|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, kind[1])
 		return err
 	}))
@@ -108,7 +109,7 @@ func (p *probe) send(t *testing.T) {
 		err = unix.Bind(p.fd, from)
 	}
 	if err := unix.Connect(p.fd, to); err != unix.EINPROGRESS {
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	p.packet = fmt.Appendf(binary.BigEndian.AppendUint32(nil, uint32(port)<<16|uint32(p.to.Port())), "%016d", probesSent)
 	if p.protocol != tcp {

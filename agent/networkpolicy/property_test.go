@@ -15,6 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 var seed = flag.Uint64("seed", 1, "of TestKernelAgreesWithANaiveModel")
@@ -130,7 +132,7 @@ func (c *cluster) randomProbe(r *rand.Rand) *probe {
 
 func (n *node) repair(t *testing.T) (restored bool) {
 	t.Helper()
-	must(t, n.host.ns.Do(func() (err error) { restored, err = n.enforcer.Repair(&nftables.Conn{}); return err }))
+	testkit.Must(t, n.host.ns.Do(func() (err error) { restored, err = n.enforcer.Repair(&nftables.Conn{}); return err }))
 	return restored
 }
 

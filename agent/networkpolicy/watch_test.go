@@ -17,6 +17,7 @@ import (
 
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // watched returns an enforcer that takes its policies from the handler.
@@ -28,7 +29,7 @@ func watched(t *testing.T, c *cluster, handler http.HandlerFunc) (*client.Client
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
 	api, err := client.New([]string{server.URL}, &tls.Config{RootCAs: roots}, "test")
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(api.Close)
 	e := c.newEnforcer(t, c.nodes[0])
 	var wg sync.WaitGroup
@@ -62,7 +63,7 @@ func TestPodWaitsForALaggingWatch(t *testing.T) {
 		t.Errorf("before the watch has the policy: %v", err)
 	}
 	close(caughtUp)
-	must(t, networkpolicy.AwaitPolicies(t.Context(), api, e, xa.pod, false))
+	testkit.Must(t, networkpolicy.AwaitPolicies(t.Context(), api, e, xa.pod, false))
 	connects(t, xa, ya.addrs, 80)
 }
 
@@ -87,7 +88,7 @@ func TestPodsStartWithOlderServers(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	must(t, networkpolicy.AwaitPolicies(ctx, api, e, c.pods[0].pod, false))
+	testkit.Must(t, networkpolicy.AwaitPolicies(ctx, api, e, c.pods[0].pod, false))
 }
 
 func TestAnOlderServerLiftsNoPolicy(t *testing.T) {

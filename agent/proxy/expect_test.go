@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -44,21 +45,12 @@ func wantDropped(t *testing.T, from *nstest.NS, addr string) {
 	}
 }
 
-func await(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for tick, end := time.Tick(20*time.Millisecond), time.Now().Add(time.Minute); !holds(); {
-		if (<-tick).After(end) {
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
-}
-
 // awaitMetric names a series by the end of its name and its labels' values. A histogram's value is its count.
 func (h *host) awaitMetric(t *testing.T, series string, want float64) {
 	t.Helper()
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(h.proxy)
-	await(t, fmt.Sprint(series, " is ", want), func() bool {
+	testkit.Await(t, fmt.Sprint(series, " is ", want), func() bool {
 		families, err := registry.Gather()
 		if err != nil {
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // Without a working tunnel the client is still served, from the entry node's address.
@@ -30,7 +31,7 @@ func TestTunnelFallsBack(t *testing.T) {
 			a.update(service(nil), far)
 			awaitDatagramFrom := func(source string) {
 				t.Helper()
-				await(t, "the pod sees datagrams from "+source, func() bool {
+				testkit.Await(t, "the pod sees datagrams from "+source, func() bool {
 					c, buf := dialUDP(t, outside, nodePortAddr), make([]byte, 100)
 					defer c.Close()
 					_, _ = c.Write(buf)
@@ -45,7 +46,7 @@ func TestTunnelFallsBack(t *testing.T) {
 
 			b.Shell(t, "nft add table ip other; nft delete table ip other")
 			b.restart(t, nil)
-			await(t, "the pod sees the client again", func() bool {
+			testkit.Await(t, "the pod sees the client again", func() bool {
 				got, _ := ask(t, outside, nodePortAddr)
 				return got == far.saw(outsideIP)
 			})

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -90,7 +91,7 @@ func TestAFloodOfDatagramsHarmsNoOtherService(t *testing.T) {
 	flood.Store(&first)
 	defer flood.Store(nil)
 	_, _ = first.Write([]byte("go"))
-	await(t, "the flood exceeds the queue", func() bool { return sent.Load() > 10000 })
+	testkit.Await(t, "the flood exceeds the queue", func() bool { return sent.Load() > 10000 })
 	for range 10 {
 		wantDatagram(t, other, 1000, server, client.addr)
 		say(t, resolver, 1)

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -23,7 +24,7 @@ func TestTheOnlyKeysStay(t *testing.T) {
 	m := machine.Machine{Server: machine.Role{Name: machine.Server, Present: true, Settings: map[string]string{"data-dir": dir}}}
 	reset := func() string {
 		var out strings.Builder
-		must(t, ns.Do(func() error { return Run(t.Context(), m, Options{Yes: true, Force: true, Out: &out}) }))
+		testkit.Must(t, ns.Do(func() error { return Run(t.Context(), m, Options{Yes: true, Force: true, Out: &out}) }))
 		return out.String()
 	}
 	for _, keys := range []string{"first", "second"} { // two clusters, one after the other
@@ -36,10 +37,10 @@ func TestTheOnlyKeysStay(t *testing.T) {
 		t.Errorf("a further reset says:\n%s", out)
 	}
 	left, err := filepath.Glob(dir + "/*")
-	must(t, err)
+	testkit.Must(t, err)
 	for i, path := range left {
 		content, err := os.ReadFile(path)
-		must(t, err)
+		testkit.Must(t, err)
 		left[i] = string(content)
 	}
 	if slices.Sort(left); !slices.Equal(left, []string{"first", "second"}) {
@@ -51,22 +52,22 @@ func TestTheOnlyKeysStay(t *testing.T) {
 func TestTheKeysOfARemovedServerStay(t *testing.T) {
 	server := machine.Role{Name: machine.Server, Present: true, Settings: map[string]string{"data-dir": t.TempDir()}}
 	authority, err := pki.NewAuthority(time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	pair, err := authority.Issue(pki.Subject{User: "a", Groups: []string{pki.ServersGroup}, IPs: []net.IP{{127, 0, 0, 1}}}, time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	id := pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}
-	must(t, id.Save(server.Path("tls")))
+	testkit.Must(t, id.Save(server.Path("tls")))
 	answers := map[string][]byte{join.PathCA: authority.CertPEM, join.PathMembers: []byte(`{"leader": "b", "members": [{"name": "b"}]}`)}
 	cluster := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(answers[r.URL.Path]) }))
 	cluster.TLS, err = id.ServerTLS()
-	must(t, err)
+	testkit.Must(t, err)
 	cluster.StartTLS()
 	defer cluster.Close()
-	must(t, id.SaveKubeconfig(server.Path("admin.kubeconfig"), cluster.URL, "a"))
+	testkit.Must(t, id.SaveKubeconfig(server.Path("admin.kubeconfig"), cluster.URL, "a"))
 	shell(t, server.Path(""), "mkdir raft; touch lock keyring.json")
 
 	var out strings.Builder
-	must(t, Run(t.Context(), machine.Machine{Server: server}, Options{DryRun: true, Out: &out}))
+	testkit.Must(t, Run(t.Context(), machine.Machine{Server: server}, Options{DryRun: true, Out: &out}))
 	if !strings.Contains(out.String(), "backups need these keys") {
 		t.Errorf("the reset says:\n%s", &out)
 	}

@@ -12,16 +12,17 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // Another cluster, or a machine that has replaced this one, may use this machine's name.
 func TestNamesakesStay(t *testing.T) {
 	authority, err := pki.NewAuthority(time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	pair, err := authority.Issue(pki.Subject{User: "system:node:a"}, time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	role := machine.Role{Settings: map[string]string{"data-dir": t.TempDir()}}
-	must(t, pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.Save(role.Path("tls")))
+	testkit.Must(t, pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.Save(role.Path("tls")))
 	clusterOf := func(authority []byte) *cluster {
 		answers := map[string][]byte{
 			join.PathCA:       authority,
@@ -31,7 +32,7 @@ func TestNamesakesStay(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(answers[r.URL.Path]) }))
 		t.Cleanup(server.Close)
 		api, err := client.New([]string{server.URL}, &tls.Config{}, "test")
-		must(t, err)
+		testkit.Must(t, err)
 		t.Cleanup(api.Close)
 		return &cluster{api: api, admin: true}
 	}
@@ -41,9 +42,9 @@ func TestNamesakesStay(t *testing.T) {
 	var p plan
 	c := clusterOf(authority.CertPEM)
 	cert, err := c.certificate(t.Context(), role)
-	must(t, err)
+	testkit.Must(t, err)
 	removal, _, err := c.planRemoval(t.Context(), &p, role, true)
-	must(t, errors.Join(err, c.planDrain(t.Context(), &p, cert, time.Minute)))
+	testkit.Must(t, errors.Join(err, c.planDrain(t.Context(), &p, cert, time.Minute)))
 	c.planNodeDeletion(&p)
 	if steps := append(removal, p.steps...); len(steps) > 0 {
 		t.Errorf("planned for the other machine: %+v", steps)

@@ -19,13 +19,6 @@ import (
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func shell(t *testing.T, dir, script string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
@@ -45,7 +38,7 @@ func TestForeignDataStays(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^"+t.Name()+"$")
 		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), dirEnv+"="+t.TempDir()), t.Output(), t.Output()
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-		must(t, cmd.Run())
+		testkit.Must(t, cmd.Run())
 		return
 	}
 	const state = `find . | sort; grep -F "$PWD" /proc/self/mounts`
@@ -65,8 +58,8 @@ func TestForeignDataStays(t *testing.T) {
 	}
 	for range 2 {
 		var p plan
-		must(t, planFolders(&p, m, nil))
-		must(t, p.carryOut(t.Context(), Options{In: strings.NewReader("yes\r\n"), Out: io.Discard}, ""))
+		testkit.Must(t, planFolders(&p, m, nil))
+		testkit.Must(t, p.carryOut(t.Context(), Options{In: strings.NewReader("yes\r\n"), Out: io.Discard}, ""))
 		if diff := cmp.Diff(before, shell(t, dir, state)); diff != "" {
 			t.Fatalf("(-before +after):\n%s", diff)
 		}
@@ -82,20 +75,20 @@ func TestForeignNetworkStays(t *testing.T) {
 		nft 'add table ip holt_default; add table ip f; add chain ip f c { type filter hook forward priority 0; };
 			add rule ip f c accept comment "holt holtbr1: from holtbr1"'
 		`+state)
-	must(t, ns.Do(func() error { return kernel.SaveForwarding(run) }))
+	testkit.Must(t, ns.Do(func() error { return kernel.SaveForwarding(run) }))
 	ns.Shell(t, `set -e; echo 1 >/proc/sys/net/ipv4/ip_forward
 		ip link add holt0123456789a up type veth peer name vx-holt; ip route add 10.42.0.1 dev holt0123456789a proto 72
 		ip rule add fwmark 1 lookup 100 protocol 72; ip route add local default dev lo table 100 proto 72
 		nft 'add table ip holt; add table inet holt-policy; add table inet holt-sctp;
 			add rule ip f c accept comment "holt pods: from holt*"'`)
-	must(t, ns.Do(func() error { return kernel.SaveForwarding(run) })) // a restart keeps the first record
+	testkit.Must(t, ns.Do(func() error { return kernel.SaveForwarding(run) })) // a restart keeps the first record
 	m := machine.Machine{
 		Agent:  machine.Role{Present: true, Settings: map[string]string{"run-dir": run}},
 		Server: machine.Role{Settings: map[string]string{"virtual-ip": "192.0.2.10"}},
 	}
 	var p plan
-	must(t, ns.Do(func() error { return planNetwork(&p, m) }))
-	must(t, ns.Do(func() error { return p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, "") }))
+	testkit.Must(t, ns.Do(func() error { return planNetwork(&p, m) }))
+	testkit.Must(t, ns.Do(func() error { return p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, "") }))
 	if diff := cmp.Diff(before, ns.Shell(t, state)); diff != "" {
 		t.Errorf("(-before +after):\n%s", diff)
 	}
@@ -106,8 +99,8 @@ func TestOnlyRecordedFilesGo(t *testing.T) {
 	shell(t, dir, `mkdir etc bin; touch bin/holt bin/kubectl etc/token
 		for path in etc/ etc/installed bin/ bin/holt bin/kubectl etc/token etc/gone; do echo "$PWD/$path"; done >etc/installed`)
 	paths, err := readRecord(dir + "/etc/installed")
-	must(t, err)
-	must(t, removePaths(paths))
+	testkit.Must(t, err)
+	testkit.Must(t, removePaths(paths))
 	if got := shell(t, dir, "find ."); got != ".\n./bin\n./bin/kubectl\n" {
 		t.Errorf("left:\n%s", got)
 	}
@@ -118,8 +111,8 @@ func TestALinkedDataFolderStaysUsable(t *testing.T) {
 	shell(t, dir, "mkdir -p disk/raft; touch disk/lock; ln -s disk link")
 	for steps := 1; steps >= 0; steps-- {
 		var p plan
-		must(t, planFolder(&p, "", dir+"/link", serverContent, nil))
-		must(t, p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
+		testkit.Must(t, planFolder(&p, "", dir+"/link", serverContent, nil))
+		testkit.Must(t, p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
 		if got := shell(t, dir, "find . | sort"); got != ".\n./disk\n./link\n" || len(p.steps) != steps {
 			t.Fatalf("left after %d steps:\n%s", len(p.steps), got)
 		}
@@ -129,12 +122,12 @@ func TestALinkedDataFolderStaysUsable(t *testing.T) {
 func TestMistakenFoldersAreRefused(t *testing.T) {
 	ns, ofAgent, inUse := nstest.New(t), t.TempDir(), t.TempDir()
 	authority, err := pki.NewAuthority(time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	pair, err := authority.Issue(pki.Subject{User: "system:node:n1"}, time.Now())
-	must(t, err)
-	must(t, pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.Save(ofAgent+"/tls"))
+	testkit.Must(t, err)
+	testkit.Must(t, pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.Save(ofAgent+"/tls"))
 	release, err := datadir.Lock(inUse, machine.Server)
-	must(t, err)
+	testkit.Must(t, err)
 	defer release()
 	for dir, want := range map[string]string{ofAgent: "belongs to system:node:n1", inUse: "is in use"} {
 		m := machine.Machine{Server: machine.Role{Name: machine.Server, Present: true, Settings: map[string]string{"data-dir": dir}}}

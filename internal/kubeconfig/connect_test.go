@@ -15,14 +15,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // fixture is a folder with credentials, and a server that echoes the credentials. It refuses the token "stale1".
 type fixture struct {
@@ -34,10 +28,10 @@ type fixture struct {
 func newFixture(t *testing.T, serverGroup string) fixture {
 	long := time.Now().AddDate(-2, 0, 0)
 	authority, err := pki.NewAuthority(long)
-	must(t, err)
+	testkit.Must(t, err)
 	issue := func(s pki.Subject, at time.Time) pki.Identity {
 		pair, err := authority.Issue(s, at)
-		must(t, err)
+		testkit.Must(t, err)
 		return pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}
 	}
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -51,7 +45,7 @@ func newFixture(t *testing.T, serverGroup string) fixture {
 	}))
 	web.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
 	web.TLS, err = issue(pki.Subject{User: "s", Groups: []string{serverGroup}, IPs: []net.IP{{127, 0, 0, 1}}}, time.Now()).ServerTLS()
-	must(t, err)
+	testkit.Must(t, err)
 	web.StartTLS()
 	t.Cleanup(web.Close)
 	f, old := fixture{t, t.TempDir(), web.URL, issue(pki.Subject{User: "ann"}, time.Now())}, issue(pki.Subject{User: "old"}, long)
@@ -59,12 +53,12 @@ func newFixture(t *testing.T, serverGroup string) fixture {
 	f.write("ann.pem", string(f.ann.CertPEM)+string(f.ann.KeyPEM))
 	f.write("old.pem", string(old.CertPEM)+string(old.KeyPEM))
 	f.write("token", "\xff\xfeo\x00k\x00\r\x00\n\x00")
-	must(t, os.Symlink("/bin/sh", f.dir+"/shell"))
+	testkit.Must(t, os.Symlink("/bin/sh", f.dir+"/shell"))
 	return f
 }
 
 func (f fixture) write(name, text string) string {
-	must(f.t, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
+	testkit.Must(f.t, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
 	return filepath.Join(f.dir, name)
 }
 
@@ -135,7 +129,7 @@ func TestOnlyAVerifiedServerGetsTheToken(t *testing.T) {
 
 func TestFiles(t *testing.T) {
 	f := newFixture(t, pki.ServersGroup)
-	must(t, f.ann.SaveKubeconfig(f.dir+"/new/a:b", f.url, `odd: "name"`))
+	testkit.Must(t, f.ann.SaveKubeconfig(f.dir+"/new/a:b", f.url, `odd: "name"`))
 	f.want(f.dir+"/new/a:b", "certificate ann")
 	f.want(f.dir+"/absent::"+f.write("first", "users: [{name: u, user: {token: first}}]")+":"+f.config("", "token: second"), "[Bearer first]")
 	f.want(f.dir+"/absent", "--kubeconfig or KUBECONFIG")
@@ -149,7 +143,7 @@ clusters:
 - {name: one, cluster: {server: "https://one.test", certificate-authority-data: YQ==}}
 - {name: again, cluster: {server: "https://two.test", certificate-authority-data: YQ==}}
 `))
-	if must(t, err); !slices.Equal(c.servers, []string{"https://one.test", "https://two.test"}) || c.Namespace != "shop" {
+	if testkit.Must(t, err); !slices.Equal(c.servers, []string{"https://one.test", "https://two.test"}) || c.Namespace != "shop" {
 		t.Errorf("got %v and the namespace %s", c.servers, c.Namespace)
 	}
 }

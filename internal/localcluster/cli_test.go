@@ -12,12 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestBadUseChangesNothing(t *testing.T) {
 	checkNothingLeft(t)
 	file := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(file, nil, 0o600))
+	testkit.Must(t, os.WriteFile(file, nil, 0o600))
 	for _, c := range []struct{ args, want string }{
 		{"up --name Bad_Name", "RFC 1123"},
 		{"up --name a.b", "must not contain dots"},
@@ -85,5 +86,5 @@ func asNobody(t *testing.T, f func()) {
 		f()
 		close(failed)
 	}()
-	must(t, <-failed)
+	testkit.Must(t, <-failed)
 }

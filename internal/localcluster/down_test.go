@@ -25,7 +25,7 @@ func TestDownRemovesEverything(t *testing.T) {
 	o := options()
 	o.Servers, o.Agents = 2, 2
 	s, err := localcluster.Up(t.Context(), o)
-	must(t, err)
+	testkit.Must(t, err)
 	podPID(t, s, "agent-1")
 	inv := inventory(t)
 	for kind, list := range map[string][]string{"processes": inv.Processes, "namespaces": inv.Namespaces, "mounts": inv.Mounts,
@@ -34,11 +34,11 @@ func TestDownRemovesEverything(t *testing.T) {
 			t.Errorf("the inventory lists no %s of a local cluster that runs", kind)
 		}
 	}
-	must(t, s.Pause(t.Context(), "agent-1"))
-	must(t, s.Cut(t.Context(), "agent-2"))
-	must(t, s.Stop(t.Context(), "server-2"))
-	must(t, s.Down(t.Context()))
-	must(t, s.Down(t.Context()))
+	testkit.Must(t, s.Pause(t.Context(), "agent-1"))
+	testkit.Must(t, s.Cut(t.Context(), "agent-2"))
+	testkit.Must(t, s.Stop(t.Context(), "server-2"))
+	testkit.Must(t, s.Down(t.Context()))
+	testkit.Must(t, s.Down(t.Context()))
 	if found, err := localcluster.Down(t.Context(), o.Name); found || err != nil {
 		t.Errorf("a third down: %t, %v", found, err)
 	}
@@ -68,7 +68,7 @@ func TestDownAfterAKilledUp(t *testing.T) {
 	for what, there := range moments {
 		t.Run(what, func(t *testing.T) {
 			name := newName()
-			killUp(t, name, func() { waitFor(t, what+" is there", func() bool { return there(name) }) })
+			killUp(t, name, func() { testkit.Await(t, what+" is there", func() bool { return there(name) }) })
 		})
 	}
 	for range 15 {
@@ -82,9 +82,9 @@ func killUp(t *testing.T, name string, moment func()) {
 	t.Helper()
 	checkNothingLeft(t)
 	cmd := holt(t, io.Discard, "up", "--name", name, "--servers", "2", "--agents", "2")
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	moment()
-	must(t, cmd.Process.Kill())
+	testkit.Must(t, cmd.Process.Kill())
 	_ = cmd.Wait() // killed
 	if _, err := localcluster.Up(t.Context(), localcluster.Options{Name: name, Servers: 1}); err == nil {
 		t.Log("killed before anything was made")
@@ -121,30 +121,30 @@ func TestDownOfAClusterThatIsBeingMade(t *testing.T) {
 func TestDownTouchesNothingOfOthers(t *testing.T) {
 	checkNothingLeft(t)
 	s, err := localcluster.Up(t.Context(), options())
-	must(t, err)
+	testkit.Must(t, err)
 	record, err := os.ReadFile(filepath.Join(s.Dir(), "sandbox.json"))
-	must(t, err)
+	testkit.Must(t, err)
 
 	// A record of the same name and index in another folder, as an up leaves it that was killed before its claim.
 	root := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(root, s.Name()), 0o700))
-	must(t, os.WriteFile(filepath.Join(root, s.Name(), "sandbox.json"), record, 0o600))
+	testkit.Must(t, os.Mkdir(filepath.Join(root, s.Name()), 0o700))
+	testkit.Must(t, os.WriteFile(filepath.Join(root, s.Name(), "sandbox.json"), record, 0o600))
 	cmd := holt(t, io.Discard, "down", "--name", s.Name())
 	cmd.Env = append(os.Environ(), "HOLT_SANDBOX_ROOT="+root)
-	must(t, cmd.Run())
+	testkit.Must(t, cmd.Run())
 	for _, name := range []string{"server-1", "agent-1"} {
 		if got := host(t, s, name).State; got != localcluster.StateRunning {
 			t.Errorf("%s is %s", name, got)
 		}
 	}
-	must(t, s.Down(t.Context()))
+	testkit.Must(t, s.Down(t.Context()))
 }
 
 func TestForwardingThatWasOnStaysOn(t *testing.T) {
 	testkit.RequireRoot(t)
 	const file = "/proc/sys/net/ipv4/ip_forward"
-	must(t, os.WriteFile(file, []byte("1"), 0))
-	t.Cleanup(func() { must(t, os.WriteFile(file, []byte("0"), 0)) })
+	testkit.Must(t, os.WriteFile(file, []byte("1"), 0))
+	t.Cleanup(func() { testkit.Must(t, os.WriteFile(file, []byte("0"), 0)) })
 	up(t, options())
 }
 
@@ -153,12 +153,12 @@ func TestDownAll(t *testing.T) {
 	var names []string
 	for range 2 {
 		s, err := localcluster.Up(t.Context(), options())
-		must(t, err)
+		testkit.Must(t, err)
 		names = append(names, s.Name())
 	}
-	must(t, os.Mkdir(filepath.Join(os.Getenv("HOLT_SANDBOX_ROOT"), prefix()+"unfinished"), 0o700))
+	testkit.Must(t, os.Mkdir(filepath.Join(os.Getenv("HOLT_SANDBOX_ROOT"), prefix()+"unfinished"), 0o700))
 	listed, err := localcluster.List()
-	must(t, err)
+	testkit.Must(t, err)
 	for _, name := range names {
 		if !slices.Contains(listed, name) {
 			t.Errorf("%s is not listed: %v", name, listed)
@@ -180,7 +180,7 @@ func TestDownFindsWhatARemovedFolderLeft(t *testing.T) {
 		o := options()
 		o.Agents = agents
 		s, err := localcluster.Up(t.Context(), o)
-		must(t, err)
+		testkit.Must(t, err)
 		_ = os.RemoveAll(s.Dir())
 		_, err = localcluster.Up(t.Context(), o)
 		if !errors.Is(err, localcluster.ErrExists) || !strings.Contains(err.Error(), "holt down --name "+o.Name) {
@@ -195,10 +195,10 @@ func TestDownFindsWhatARemovedFolderLeft(t *testing.T) {
 func TestADamagedRecordIsSaidSo(t *testing.T) {
 	checkNothingLeft(t)
 	dir := filepath.Join(os.Getenv("HOLT_SANDBOX_ROOT"), newName())
-	must(t, os.MkdirAll(dir, 0o700))
-	t.Cleanup(func() { must(t, os.RemoveAll(filepath.Dir(dir))) })
+	testkit.Must(t, os.MkdirAll(dir, 0o700))
+	t.Cleanup(func() { testkit.Must(t, os.RemoveAll(filepath.Dir(dir))) })
 	for _, content := range []string{"", "{", `{"version": 2}`, `{"version": 1, "name": "another", "hosts": [{}]}`} {
-		must(t, os.WriteFile(filepath.Join(dir, "sandbox.json"), []byte(content), 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, "sandbox.json"), []byte(content), 0o600))
 		if _, err := localcluster.Load(filepath.Base(dir)); err == nil || !strings.Contains(err.Error(), "sandbox.json") {
 			t.Errorf("load with %q: %v", content, err)
 		}
@@ -206,18 +206,18 @@ func TestADamagedRecordIsSaidSo(t *testing.T) {
 			t.Errorf("down with %q: %v", content, err)
 		}
 	}
-	must(t, up(t, options()).Down(t.Context()))
+	testkit.Must(t, up(t, options()).Down(t.Context()))
 }
 
 // TestDownOfAFrozenDisk removes a cluster whose user was killed after freezing a file system of a host.
 func TestDownOfAFrozenDisk(t *testing.T) {
 	checkNothingLeft(t)
 	s, err := localcluster.Up(t.Context(), options())
-	must(t, err)
+	testkit.Must(t, err)
 	image, folder := filepath.Join(s.Dir(), "disk.img"), filepath.Join(s.Dir(), "hosts", "server-1", "data", "disk")
-	must(t, os.WriteFile(image, nil, 0o600))
-	must(t, os.Truncate(image, 16<<20))
-	must(t, os.Mkdir(folder, 0o700))
+	testkit.Must(t, os.WriteFile(image, nil, 0o600))
+	testkit.Must(t, os.Truncate(image, 16<<20))
+	testkit.Must(t, os.Mkdir(folder, 0o700))
 	for _, command := range [][]string{
 		{"mkfs.ext4", "-q", image}, {"mount", "-o", "loop", image, folder}, {"fsfreeze", "--freeze", folder},
 	} {
@@ -228,16 +228,16 @@ func TestDownOfAFrozenDisk(t *testing.T) {
 	if inv := inventory(t); len(inv.Loops) != 1 {
 		t.Errorf("the inventory lists the loop devices %v", inv.Loops)
 	}
-	must(t, s.Down(t.Context()))
+	testkit.Must(t, s.Down(t.Context()))
 }
 
 func TestDownAfterIPNetnsAdd(t *testing.T) {
 	checkNothingLeft(t)
 	s, err := localcluster.Up(t.Context(), options())
-	must(t, err)
-	must(t, exec.Command("ip", "netns", "add", "other").Run())
-	must(t, s.Down(t.Context()))
-	must(t, exec.Command("ip", "-n", "other", "link").Run())
-	must(t, exec.Command("ip", "netns", "delete", "other").Run())
-	must(t, exec.Command("umount", "/run/netns").Run())
+	testkit.Must(t, err)
+	testkit.Must(t, exec.Command("ip", "netns", "add", "other").Run())
+	testkit.Must(t, s.Down(t.Context()))
+	testkit.Must(t, exec.Command("ip", "-n", "other", "link").Run())
+	testkit.Must(t, exec.Command("ip", "netns", "delete", "other").Run())
+	testkit.Must(t, exec.Command("umount", "/run/netns").Run())
 }

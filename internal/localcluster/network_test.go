@@ -21,7 +21,7 @@ import (
 func inHost(t *testing.T, h localcluster.Host, f func()) {
 	t.Helper()
 	ns, err := netns.GetFromName(h.NetNS)
-	must(t, err)
+	testkit.Must(t, err)
 	defer func() { _ = ns.Close() }()
 	inNamespace(t, ns, f)
 }
@@ -46,7 +46,7 @@ func inNamespace(t *testing.T, ns netns.NsHandle, f func()) {
 		runtime.UnlockOSThread()
 		done <- err
 	}()
-	must(t, <-done)
+	testkit.Must(t, <-done)
 }
 
 // newOutside makes a network beyond the machine, 192.0.2.2 behind the machine's 192.0.2.1, and listens there.
@@ -56,35 +56,35 @@ func newOutside(t *testing.T) net.Listener {
 	var ns netns.NsHandle
 	var listener net.Listener
 	own, err := netns.Get()
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = own.Close() })
 	inNamespace(t, own, func() {
 		if ns, err = netns.New(); err == nil {
 			err = netns.Set(own)
 		}
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = ns.Close() })
 	link := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "wan0"}, PeerName: "wan1", PeerNamespace: netlink.NsFd(ns)}
-	must(t, netlink.LinkAdd(link))
-	t.Cleanup(func() { must(t, netlink.LinkDel(link)) })
+	testkit.Must(t, netlink.LinkAdd(link))
+	t.Cleanup(func() { testkit.Must(t, netlink.LinkDel(link)) })
 	inside, err := netlink.NewHandleAt(ns)
-	must(t, err)
+	testkit.Must(t, err)
 	defer inside.Close()
 	peer, err := inside.LinkByName("wan1")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, end := range []struct {
 		handle *netlink.Handle
 		link   netlink.Link
 		addr   string
 	}{{&netlink.Handle{}, link, "192.0.2.1/24"}, {inside, peer, "192.0.2.2/24"}} {
 		addr, err := netlink.ParseAddr(end.addr)
-		must(t, err)
-		must(t, end.handle.AddrAdd(end.link, addr))
-		must(t, end.handle.LinkSetUp(end.link))
+		testkit.Must(t, err)
+		testkit.Must(t, end.handle.AddrAdd(end.link, addr))
+		testkit.Must(t, end.handle.LinkSetUp(end.link))
 	}
 	inNamespace(t, ns, func() { listener, err = net.Listen("tcp4", "192.0.2.2:0") })
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 	return listener
 }
@@ -93,7 +93,7 @@ func newOutside(t *testing.T) net.Listener {
 func dialEcho(t *testing.T, h localcluster.Host) net.Conn {
 	t.Helper()
 	var c net.Conn
-	waitFor(t, h.Name+" accepts connections", func() bool {
+	testkit.Await(t, h.Name+" accepts connections", func() bool {
 		var err error
 		c, err = net.DialTimeout("tcp", net.JoinHostPort(h.Address, echoPort), time.Second)
 		return err == nil
@@ -129,8 +129,8 @@ func TestCutDropsPacketsInSilence(t *testing.T) {
 	s := up(t, o)
 	one, two := host(t, s, "server-1"), host(t, s, "server-2")
 	c := dialEcho(t, one)
-	must(t, s.Cut(t.Context(), "server-1"))
-	must(t, s.Cut(t.Context(), "server-1"))
+	testkit.Must(t, s.Cut(t.Context(), "server-1"))
+	testkit.Must(t, s.Cut(t.Context(), "server-1"))
 	if err := echo(c, 500*time.Millisecond); !hangs(err) {
 		t.Errorf("a connection into a cut host: %v, want it to hang", err)
 	}
@@ -156,8 +156,8 @@ func TestCutDropsPacketsInSilence(t *testing.T) {
 	if err := echo(dialEcho(t, two), 10*time.Second); err != nil {
 		t.Errorf("the other host suffers: %v", err)
 	}
-	must(t, s.Heal(t.Context(), "server-1"))
-	must(t, s.Heal(t.Context(), "server-1"))
+	testkit.Must(t, s.Heal(t.Context(), "server-1"))
+	testkit.Must(t, s.Heal(t.Context(), "server-1"))
 	if err := readByte(c, 30*time.Second); err != nil {
 		t.Errorf("the connection did not survive the cut: %v", err)
 	}
@@ -168,9 +168,9 @@ func TestCutDropsPacketsInSilence(t *testing.T) {
 
 func TestCutHoldsOverKillAndStart(t *testing.T) {
 	s := up(t, options())
-	must(t, s.Cut(t.Context(), "server-1"))
-	must(t, s.Kill(t.Context(), "server-1"))
-	must(t, s.Start(t.Context(), "server-1"))
+	testkit.Must(t, s.Cut(t.Context(), "server-1"))
+	testkit.Must(t, s.Kill(t.Context(), "server-1"))
+	testkit.Must(t, s.Start(t.Context(), "server-1"))
 	h := host(t, s, "server-1")
 	if h.State != localcluster.StateCut {
 		t.Errorf("the host is %s", h.State)
@@ -178,18 +178,18 @@ func TestCutHoldsOverKillAndStart(t *testing.T) {
 	if _, err := net.DialTimeout("tcp", net.JoinHostPort(h.Address, "1"), 300*time.Millisecond); errors.Is(err, unix.ECONNREFUSED) {
 		t.Error("the host answers")
 	}
-	must(t, s.Heal(t.Context(), "server-1"))
+	testkit.Must(t, s.Heal(t.Context(), "server-1"))
 	dialEcho(t, h)
 }
 
 func TestKillIsSilent(t *testing.T) {
 	s := up(t, options())
 	c := dialEcho(t, host(t, s, "server-1"))
-	must(t, s.Kill(t.Context(), "server-1"))
+	testkit.Must(t, s.Kill(t.Context(), "server-1"))
 	if err := readByte(c, 300*time.Millisecond); !hangs(err) {
 		t.Errorf("a connection to a killed host: %v; a host without power says nothing", err)
 	}
-	must(t, s.Start(t.Context(), "server-1"))
+	testkit.Must(t, s.Start(t.Context(), "server-1"))
 	dialEcho(t, host(t, s, "server-1"))
 	if _, err := os.Stat(filepath.Join(s.Dir(), "hosts", "server-1", "data", "server-token")); err != nil {
 		t.Errorf("the data folder lost something: %v", err)

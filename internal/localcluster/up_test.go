@@ -32,7 +32,7 @@ func TestUpRunsEveryHost(t *testing.T) {
 	o.Servers, o.Agents = 3, 2
 	s := up(t, o)
 	hosts, err := s.Hosts(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	var got []string
 	for _, h := range hosts {
 		last := h.Address[strings.LastIndexByte(h.Address, '.'):]
@@ -43,7 +43,7 @@ func TestUpRunsEveryHost(t *testing.T) {
 		}
 		want := "/holt/" + s.Name() + "/" + h.Name + "/main"
 		groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", h.PID))
-		must(t, err)
+		testkit.Must(t, err)
 		for line := range strings.Lines(string(groups)) {
 			// The machine may have hierarchies that are not mounted here.
 			if !strings.HasSuffix(strings.TrimSpace(line), want) && os.Getenv(pureV2Env) == "" {
@@ -69,8 +69,8 @@ func TestUpRunsEveryHost(t *testing.T) {
 func sameNetNS(t *testing.T, pid int, name string) bool {
 	t.Helper()
 	var a, b unix.Stat_t
-	must(t, unix.Stat(fmt.Sprintf("/proc/%d/ns/net", pid), &a))
-	must(t, unix.Stat("/run/netns/"+name, &b))
+	testkit.Must(t, unix.Stat(fmt.Sprintf("/proc/%d/ns/net", pid), &a))
+	testkit.Must(t, unix.Stat("/run/netns/"+name, &b))
 	return a.Ino == b.Ino && a.Dev == b.Dev
 }
 
@@ -111,38 +111,38 @@ func TestKeepLeavesAFailedCluster(t *testing.T) {
 		t.Fatalf("error %v does not say how to remove what is kept", err)
 	}
 	s, err := localcluster.Load(o.Name)
-	must(t, err)
+	testkit.Must(t, err)
 	if got := host(t, s, "server-1").State; got != localcluster.StateRunning {
 		t.Errorf("server-1 is %s", got)
 	}
 	if got := host(t, s, "agent-1").State; got != localcluster.StateStopped {
 		t.Errorf("agent-1 is %s", got)
 	}
-	must(t, s.Down(t.Context()))
+	testkit.Must(t, s.Down(t.Context()))
 }
 
 func TestInterruptedUpCleansUp(t *testing.T) {
 	checkNothingLeft(t)
 	file := filepath.Join(t.TempDir(), "out")
 	out, err := os.Create(file)
-	must(t, err)
+	testkit.Must(t, err)
 	name := newName()
 	cmd := holt(t, out, "up", "--name", name, "--servers", "1", "--agents", "1")
 	cmd.Env = append(os.Environ(), silentEnv+"=agent-1")
-	must(t, cmd.Start())
-	must(t, out.Close())
+	testkit.Must(t, cmd.Start())
+	testkit.Must(t, out.Close())
 	s := loadWhenThere(t, name)
-	waitFor(t, "up waits for the agent, which has printed something", func() bool {
+	testkit.Await(t, "up waits for the agent, which has printed something", func() bool {
 		content, err := os.ReadFile(file)
 		printed, _ := os.ReadFile(s.LogFile("agent-1"))
 		return err == nil && strings.Contains(string(content), "host=agent-1") && len(printed) > 0
 	})
-	must(t, cmd.Process.Signal(syscall.SIGINT))
+	testkit.Must(t, cmd.Process.Signal(syscall.SIGINT))
 	if err := cmd.Wait(); err == nil {
 		t.Error("an interrupted up succeeded")
 	}
 	content, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, want := range []string{"holt: agent-1: ", "context canceled", "the end of its log"} {
 		if !strings.Contains(string(content), want) {
 			t.Errorf("%q is not in the output:\n%s", want, content)
@@ -153,7 +153,7 @@ func TestInterruptedUpCleansUp(t *testing.T) {
 func loadWhenThere(t *testing.T, name string) *localcluster.Cluster {
 	t.Helper()
 	var s *localcluster.Cluster
-	waitFor(t, name+" has a record", func() (ok bool) {
+	testkit.Await(t, name+" has a record", func() (ok bool) {
 		loaded, err := localcluster.Load(name)
 		s = loaded
 		return err == nil
@@ -202,7 +202,7 @@ func TestClustersRunSideBySide(t *testing.T) {
 		t.Errorf("%d local clusters have the subnets %v", n, subnets)
 	}
 	for i, s := range clusters {
-		must(t, s.Down(t.Context()))
+		testkit.Must(t, s.Down(t.Context()))
 		for _, other := range clusters[i+1:] {
 			if got := host(t, other, "server-1"); got.State != localcluster.StateRunning || !got.Leader {
 				t.Errorf("after the removal of %s, server-1 of %s is %+v", s.Name(), other.Name(), got)
@@ -217,15 +217,15 @@ func TestClustersRunSideBySide(t *testing.T) {
 func TestTakenSubnetsAreAvoided(t *testing.T) {
 	testkit.RequireRoot(t)
 	taken := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "taken"}}
-	must(t, netlink.LinkAdd(taken))
-	t.Cleanup(func() { must(t, netlink.LinkDel(taken)) })
+	testkit.Must(t, netlink.LinkAdd(taken))
+	t.Cleanup(func() { testkit.Must(t, netlink.LinkDel(taken)) })
 	addr, err := netlink.ParseAddr("10.87.0.7/26")
-	must(t, err)
-	must(t, netlink.AddrAdd(taken, addr))
-	must(t, netlink.LinkSetUp(taken))
+	testkit.Must(t, err)
+	testkit.Must(t, netlink.AddrAdd(taken, addr))
+	testkit.Must(t, netlink.LinkSetUp(taken))
 	_, dst, err := net.ParseCIDR("10.87.1.128/25")
-	must(t, err)
-	must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: taken.Index, Dst: dst, Table: 4242, Scope: netlink.SCOPE_LINK}))
+	testkit.Must(t, err)
+	testkit.Must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: taken.Index, Dst: dst, Table: 4242, Scope: netlink.SCOPE_LINK}))
 
 	s := up(t, options())
 	if got := host(t, s, "server-1").Address; got != "10.87.2.11" {
@@ -241,12 +241,12 @@ func TestTakenSubnetsAreAvoided(t *testing.T) {
 func TestHostsReachOutside(t *testing.T) {
 	outside := newOutside(t)
 	// The forward chain is as Docker leaves it.
-	must(t, exec.Command("nft", "table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }").Run())
+	testkit.Must(t, exec.Command("nft", "table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }").Run())
 	t.Cleanup(func() {
 		if out, err := exec.Command("nft", "list table ip filter").Output(); err != nil || bytes.Contains(out, []byte("accept")) {
 			t.Errorf("the chain after Down: %s, %v", out, err)
 		}
-		must(t, exec.Command("nft", "delete table ip filter").Run())
+		testkit.Must(t, exec.Command("nft", "delete table ip filter").Run())
 	})
 	s := up(t, options())
 	source := make(chan string, 1)
@@ -280,25 +280,25 @@ func TestKubeconfigCopy(t *testing.T) {
 	o := options()
 	o.Kubeconfig = file
 	s, err := localcluster.Up(t.Context(), o)
-	must(t, err)
+	testkit.Must(t, err)
 	own, err := os.ReadFile(s.Kubeconfig())
-	must(t, err)
+	testkit.Must(t, err)
 	theirs, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	if !bytes.Equal(own, theirs) || len(own) == 0 {
 		t.Errorf("the copy differs:\n%s", theirs)
 	}
 	switched := bytes.Replace(own, []byte("current-context: holt"), []byte("current-context: server-1"), 1)
-	must(t, os.WriteFile(file, switched, 0o600))
-	must(t, s.Down(t.Context()))
+	testkit.Must(t, os.WriteFile(file, switched, 0o600))
+	testkit.Must(t, s.Down(t.Context()))
 	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after down: %v", err)
 	}
 
 	s, err = localcluster.Up(t.Context(), o)
-	must(t, err)
-	must(t, os.WriteFile(file, []byte("the user's own"), 0o600))
-	must(t, s.Down(t.Context()))
+	testkit.Must(t, err)
+	testkit.Must(t, os.WriteFile(file, []byte("the user's own"), 0o600))
+	testkit.Must(t, s.Down(t.Context()))
 	if got, _ := os.ReadFile(file); string(got) != "the user's own" {
 		t.Errorf("down changed a file that is not the local cluster's: %q", got)
 	}
@@ -325,7 +325,7 @@ func TestCommandLineRoundTrip(t *testing.T) {
 		}
 	}
 	var hosts []localcluster.Host
-	must(t, json.Unmarshal([]byte(run("hosts", "-o", "json", "--name", name)), &hosts))
+	testkit.Must(t, json.Unmarshal([]byte(run("hosts", "-o", "json", "--name", name)), &hosts))
 	if len(hosts) != 2 || !hosts[0].Leader || hosts[1].State != localcluster.StateRunning {
 		t.Errorf("hosts after up has ended: %+v", hosts)
 	}
@@ -334,7 +334,7 @@ func TestCommandLineRoundTrip(t *testing.T) {
 		{"stop", "stopped"}, {"start", "running"}, {"kill", "stopped"}, {"start", "running"},
 	} {
 		run("host", step.verb, "agent-1", "--name", name)
-		must(t, json.Unmarshal([]byte(run("hosts", "-o", "json", "--name", name)), &hosts))
+		testkit.Must(t, json.Unmarshal([]byte(run("hosts", "-o", "json", "--name", name)), &hosts))
 		if hosts[1].State != step.state {
 			t.Errorf("after %s: agent-1 is %s, want %s", step.verb, hosts[1].State, step.state)
 		}
@@ -352,7 +352,7 @@ func TestCommandLineRoundTrip(t *testing.T) {
 func podPID(t *testing.T, s *localcluster.Cluster, agent string) int {
 	t.Helper()
 	var pid int
-	waitFor(t, "the pod runs", func() bool {
+	testkit.Await(t, "the pod runs", func() bool {
 		data, err := os.ReadFile(filepath.Join(s.Dir(), "hosts", agent, "run", "pod.pid"))
 		if err != nil {
 			return false

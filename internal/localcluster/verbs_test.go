@@ -34,12 +34,12 @@ func TestKillEndsEverythingOfOneHost(t *testing.T) {
 
 	// A folder of the machine that a pod mounts must survive what happens to the mount.
 	machine := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(machine, "file"), nil, 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(machine, "file"), nil, 0o600))
 	bind := filepath.Join(folder, "run", "pod", "hostpath")
-	must(t, os.Mkdir(bind, 0o700))
-	must(t, unix.Mount(machine, bind, "", unix.MS_BIND, ""))
+	testkit.Must(t, os.Mkdir(bind, 0o700))
+	testkit.Must(t, unix.Mount(machine, bind, "", unix.MS_BIND, ""))
 
-	must(t, s.Kill(t.Context(), "agent-1"))
+	testkit.Must(t, s.Kill(t.Context(), "agent-1"))
 	for name, pid := range map[string]int{"agent": agent.PID, "pod": pod} {
 		if alive(pid) {
 			t.Errorf("the %s's process %d is still there", name, pid)
@@ -65,9 +65,9 @@ func TestKillEndsEverythingOfOneHost(t *testing.T) {
 	if got := host(t, s, "agent-1"); got.State != localcluster.StateStopped || got.PID != 0 {
 		t.Errorf("the killed host is %+v", got)
 	}
-	must(t, s.Kill(t.Context(), "agent-1"))
+	testkit.Must(t, s.Kill(t.Context(), "agent-1"))
 
-	must(t, s.Start(t.Context(), "agent-1"))
+	testkit.Must(t, s.Start(t.Context(), "agent-1"))
 	if again := podPID(t, s, "agent-1"); again == pod {
 		t.Errorf("the pod has the same process %d", pod)
 	}
@@ -85,7 +85,7 @@ func TestStopAndStartLeavePodsAlone(t *testing.T) {
 		t.Errorf("starting what runs: %v", err)
 	}
 	for _, stop := range []func(context.Context, string) error{s.Stop, s.KillProcess} {
-		must(t, stop(t.Context(), "agent-1"))
+		testkit.Must(t, stop(t.Context(), "agent-1"))
 		if got := host(t, s, "agent-1").State; got != localcluster.StateStopped {
 			t.Errorf("the agent is %s", got)
 		}
@@ -94,8 +94,8 @@ func TestStopAndStartLeavePodsAlone(t *testing.T) {
 		}
 		// From another handle, as from another command.
 		other, err := localcluster.Load(s.Name())
-		must(t, err)
-		must(t, other.Start(t.Context(), "agent-1"))
+		testkit.Must(t, err)
+		testkit.Must(t, other.Start(t.Context(), "agent-1"))
 		after := host(t, s, "agent-1")
 		if after.State != localcluster.StateRunning || after.PID == before.PID {
 			t.Errorf("the started agent is %+v, was %+v", after, before)
@@ -117,14 +117,14 @@ func TestStopSaysThatAHostDoesNotEnd(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "kill --process agent-1 --name "+o.Name) {
 		t.Errorf("error %v", err)
 	}
-	must(t, s.KillProcess(t.Context(), "agent-1"))
+	testkit.Must(t, s.KillProcess(t.Context(), "agent-1"))
 }
 
 func TestPauseFreezesTheWholeHost(t *testing.T) {
 	s := up(t, options())
 	c := dialEcho(t, host(t, s, "server-1"))
-	must(t, s.Pause(t.Context(), "server-1"))
-	must(t, s.Pause(t.Context(), "server-1"))
+	testkit.Must(t, s.Pause(t.Context(), "server-1"))
+	testkit.Must(t, s.Pause(t.Context(), "server-1"))
 	if err := echo(c, 500*time.Millisecond); !hangs(err) {
 		t.Errorf("a connection to a paused host: %v, want it to hang", err)
 	}
@@ -136,18 +136,18 @@ func TestPauseFreezesTheWholeHost(t *testing.T) {
 			t.Errorf("%s on a paused host: %v", name, err)
 		}
 	}
-	must(t, s.Resume(t.Context(), "server-1"))
-	must(t, s.Resume(t.Context(), "server-1"))
+	testkit.Must(t, s.Resume(t.Context(), "server-1"))
+	testkit.Must(t, s.Resume(t.Context(), "server-1"))
 	if err := readByte(c, 30*time.Second); err != nil {
 		t.Errorf("after resume: %v", err)
 	}
 
 	pod := podPID(t, s, "agent-1")
-	must(t, s.Pause(t.Context(), "agent-1"))
+	testkit.Must(t, s.Pause(t.Context(), "agent-1"))
 	if !isFrozen(t, pod) {
 		t.Error("the pod of a paused host runs")
 	}
-	must(t, s.Kill(t.Context(), "agent-1"))
+	testkit.Must(t, s.Kill(t.Context(), "agent-1"))
 	if alive(pod) {
 		t.Error("the pod of a host that was killed while paused is there")
 	}
@@ -157,7 +157,7 @@ func TestPauseFreezesTheWholeHost(t *testing.T) {
 func isFrozen(t *testing.T, pid int) bool {
 	t.Helper()
 	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
-	must(t, err)
+	testkit.Must(t, err)
 	for line := range strings.Lines(string(groups)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if fields[1] == "freezer" {
@@ -183,7 +183,7 @@ func TestVerbsOnDifferentHostsRunAtTheSameTime(t *testing.T) {
 		for _, name := range []string{"server-1", "server-2", "server-3", "agent-1"} {
 			group.Go(func() error { return verb(t.Context(), name) })
 		}
-		must(t, group.Wait())
+		testkit.Must(t, group.Wait())
 	}
 	for _, name := range []string{"server-1", "server-2", "server-3"} {
 		dialEcho(t, host(t, s, name))
@@ -197,8 +197,8 @@ func TestVerbsNameWhatIsUnknown(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 	gone, err := localcluster.Load(s.Name())
-	must(t, err)
-	must(t, s.Down(t.Context()))
+	testkit.Must(t, err)
+	testkit.Must(t, s.Down(t.Context()))
 	if err := gone.Cut(t.Context(), "agent-1"); !errors.Is(err, localcluster.ErrNotFound) {
 		t.Errorf("a verb on a removed local cluster: %v", err)
 	}
@@ -224,7 +224,7 @@ func TestLimitCPUCoversThePodsOfOneHost(t *testing.T) {
 	s := up(t, options())
 	pod := podPID(t, s, "agent-1")
 	groups, err := localcluster.Cgroups(s, "agent-1")
-	must(t, err)
+	testkit.Must(t, err)
 	if !slices.Contains(slices.Concat(slices.Collect(maps.Values(groups))...), pod) {
 		t.Errorf("the pod's process %d is not in %v", pod, groups)
 	}
@@ -234,15 +234,15 @@ func TestLimitCPUCoversThePodsOfOneHost(t *testing.T) {
 		return string(v1) + string(v2)
 	}
 	unlimited := quota("agent-1")
-	must(t, localcluster.LimitCPU(s, "agent-1", 5))
+	testkit.Must(t, localcluster.LimitCPU(s, "agent-1", 5))
 	if !strings.HasPrefix(quota("agent-1"), "5000") || quota("server-1") != unlimited {
 		t.Errorf("the quotas are %q and %q", quota("agent-1"), quota("server-1"))
 	}
-	must(t, localcluster.LimitCPU(s, "agent-1", 0))
+	testkit.Must(t, localcluster.LimitCPU(s, "agent-1", 0))
 	if got := quota("agent-1"); got != unlimited {
 		t.Errorf("the quota is %q, want %q", got, unlimited)
 	}
-	must(t, s.Kill(t.Context(), "agent-1"))
+	testkit.Must(t, s.Kill(t.Context(), "agent-1"))
 	if err := localcluster.LimitCPU(s, "agent-1", 5); err == nil {
 		t.Error("a host without power has got a quota")
 	}

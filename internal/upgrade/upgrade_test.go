@@ -21,16 +21,9 @@ import (
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func build(t *testing.T, version string) []byte {
 	self, err := os.ReadFile("/proc/self/exe")
-	must(t, err)
+	testkit.Must(t, err)
 	return fmt.Appendf(self, "%*s", versionSize, version)
 }
 
@@ -45,7 +38,7 @@ type machine struct {
 
 func newMachine(t *testing.T) machine {
 	m := machine{t, t.TempDir()}
-	must(t, os.WriteFile(m.dir+"/power", nil, 0o600))
+	testkit.Must(t, os.WriteFile(m.dir+"/power", nil, 0o600))
 	m.install("old")
 	return m
 }
@@ -53,8 +46,8 @@ func newMachine(t *testing.T) machine {
 func (m machine) install(version string) {
 	syscall.ForkLock.RLock() // another test's child would keep the file busy
 	defer syscall.ForkLock.RUnlock()
-	must(m.t, os.WriteFile(m.dir+"/next", build(m.t, version), 0o755))
-	must(m.t, os.Rename(m.dir+"/next", m.dir+"/holt"))
+	testkit.Must(m.t, os.WriteFile(m.dir+"/next", build(m.t, version), 0o755))
+	testkit.Must(m.t, os.Rename(m.dir+"/next", m.dir+"/holt"))
 }
 
 // start runs the installed binary. ended is closed when the process and all that it has started have ended.
@@ -62,7 +55,7 @@ func (m machine) start(flag, notifySocket string) (_ *os.Process, ended <-chan s
 	cmd := exec.Command(m.dir+"/holt", "agent", flag)
 	cmd.Dir, cmd.Stderr = m.dir, m.t.Output()
 	cmd.Env = append(os.Environ(), machineVariable+"=1", "NOTIFY_SOCKET="+notifySocket, "GORACE=atexit_sleep_ms=0")
-	must(m.t, cmd.Start())
+	testkit.Must(m.t, cmd.Start())
 	done := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(done) }()
 	m.t.Cleanup(func() { _ = os.Remove(m.dir + "/power"); <-done })
@@ -87,7 +80,7 @@ func (m machine) ask(method, query string, body []byte) (upgrade.Status, error) 
 	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", m.address()) }}}
 	req, err := http.NewRequest(method, "http://machine/?"+query, bytes.NewReader(body))
-	must(m.t, err)
+	testkit.Must(m.t, err)
 	resp, err := client.Do(req)
 	if err != nil {
 		return upgrade.Status{}, err
@@ -132,9 +125,9 @@ func (m machine) try(version, timeout string) {
 	m.t.Helper()
 	binary := build(m.t, version)
 	_, err := m.ask(http.MethodPut, query(binary), binary)
-	must(m.t, err)
+	testkit.Must(m.t, err)
 	_, err = m.ask(http.MethodPost, query(binary)+"&timeout="+timeout, nil)
-	must(m.t, err)
+	testkit.Must(m.t, err)
 }
 
 func TestUpgradesKeepTheProcessAndItsSockets(t *testing.T) {
@@ -151,7 +144,7 @@ func TestUpgradesKeepTheProcessAndItsSockets(t *testing.T) {
 	if m.address() != address {
 		t.Error("the socket was not handed over")
 	}
-	must(t, process.Signal(syscall.SIGTERM))
+	testkit.Must(t, process.Signal(syscall.SIGTERM))
 	m.awaitEnd(ended)
 }
 
@@ -190,7 +183,7 @@ func TestAStopDuringATrialIsFinal(t *testing.T) {
 	if _, err := m.ask(http.MethodDelete, "", nil); err == nil {
 		t.Error("a second upgrade has disturbed the trial")
 	}
-	must(t, process.Signal(syscall.SIGTERM))
+	testkit.Must(t, process.Signal(syscall.SIGTERM))
 	m.awaitEnd(ended)
 	m.start("", "")
 	m.want("old", "was stopped")

@@ -21,6 +21,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/sites/acmestate"
 )
@@ -40,21 +41,14 @@ func cluster(t *testing.T, objects ...string) *controllertest.Cluster {
 		parts := strings.SplitN(line, " ", 3)
 		kind := c.Kinds.ByStore(parts[0])
 		obj := kind.New()
-		must(t, yaml.UnmarshalStrict([]byte("{"+parts[2]+"}"), obj))
-		must(t, yaml.Unmarshal(fmt.Appendf(nil, "metadata: {name: %s, uid: %[1]s}", parts[1]), obj))
+		testkit.Must(t, yaml.UnmarshalStrict([]byte("{"+parts[2]+"}"), obj))
+		testkit.Must(t, yaml.Unmarshal(fmt.Appendf(nil, "metadata: {name: %s, uid: %[1]s}", parts[1]), obj))
 		if kind.Namespaced {
 			obj.SetNamespace("default")
 		}
 		c.Put(obj)
 	}
 	return c
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 const (
@@ -79,9 +73,9 @@ func tlsSecret(t *testing.T, lifetime, left time.Duration) *corev1.Secret {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	template := &x509.Certificate{NotBefore: now.Add(left - lifetime), NotAfter: now.Add(left)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	must(t, err)
+	testkit.Must(t, err)
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	must(t, err)
+	testkit.Must(t, err)
 	return &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "tls"}, Data: map[string][]byte{
 		"tls.crt": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), "tls.key": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})}}
 }
@@ -183,7 +177,7 @@ func TestCertificatesThatEnd(t *testing.T) {
 	c.Put(tlsSecret(t, 90*day, 20*day))
 	record, err := acmestate.Record{Namespace: "default", Secret: "tls", Owners: []fsm.Key{{Resource: ingress.Resource, Name: "web"}},
 		Condition: metav1.Condition{Status: metav1.ConditionFalse, Message: "Refused."}}.Encode()
-	must(t, err)
+	testkit.Must(t, err)
 	c.Put(record)
 	wantProblems(t, input(c), "warning secret/tls: the certificate ends in 20d: Refused. $ holt why ingress/web -n default")
 }
@@ -195,7 +189,7 @@ func TestConditionsOfGateways(t *testing.T) {
 		`{conditions: [{type: Programmed, status: "False"}], listeners: [{name: l, conditions: [{type: ResolvedRefs, reason: R}]}]}`: "l: R",
 	} {
 		var content map[string]any
-		must(t, yaml.Unmarshal([]byte("status: "+status), &content))
+		testkit.Must(t, yaml.Unmarshal([]byte("status: "+status), &content))
 		if got := gatewayReason(content); got != want {
 			t.Errorf("%s: got %q, want %q", status, got, want)
 		}
@@ -210,7 +204,7 @@ func TestManyProblemsFitOnAScreen(t *testing.T) {
 	}
 	r := Build(input(c))
 	data, err := json.Marshal(r)
-	must(t, err)
+	testkit.Must(t, err)
 	if text := r.Text(false); strings.Count(text, "\n") > 24 || !strings.Contains(text, "ingress/web") || !strings.Contains(text, "and 2996 more") || len(data) > 10<<10 {
 		t.Errorf("%d bytes of JSON, and the text:\n%s", len(data), text)
 	}
@@ -222,7 +216,7 @@ func TestWatchOutlastsAnOutage(t *testing.T) {
 		defer cancel()
 		var out, errs strings.Builder
 		calls := 0
-		must(t, Display{Out: &out, Err: &errs, JSON: true, Watch: true, Terminal: true}.Run(ctx, func(context.Context) (*Report, error) {
+		testkit.Must(t, Display{Out: &out, Err: &errs, JSON: true, Watch: true, Terminal: true}.Run(ctx, func(context.Context) (*Report, error) {
 			if calls++; calls == 2 {
 				return nil, errors.New("down")
 			}

@@ -20,16 +20,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/serviceclient"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // agent connects the pod "good" to a backend, and refuses all other pods.
 type agent struct {
@@ -74,11 +68,11 @@ type fixture struct {
 
 func newFixture(t *testing.T, pods ...string) *fixture {
 	ca, err := pki.NewAuthority(time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	pair, err := ca.Issue(pki.Subject{DNS: []string{"hook.default.svc"}}, time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	certificate, err := tls.X509KeyPair(pair.CertPEM, pair.KeyPEM)
-	must(t, err)
+	testkit.Must(t, err)
 	c := ct.New(t)
 	f := &fixture{cluster: c, target: serviceclient.Target{CABundle: ca.CertPEM, Service: &serviceclient.Service{Namespace: "default", Name: "hook"}}}
 	backend := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -122,7 +116,7 @@ func (f *fixture) post(t *testing.T, body string, idempotent bool) error {
 		return err
 	}
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, u.String(), strings.NewReader(body))
-	must(t, err)
+	testkit.Must(t, err)
 	if idempotent {
 		serviceclient.Idempotent(r)
 	}
@@ -141,7 +135,7 @@ func TestFailsOverAndSharesConnections(t *testing.T) {
 	const requests = 20
 	f := newFixture(t, "bad", "good", "worse")
 	for range requests {
-		must(t, f.post(t, "hello", false))
+		testkit.Must(t, f.post(t, "hello", false))
 	}
 	if n := f.agent.tunnels.Load(); n > requests/2 {
 		t.Errorf("%d connections for %d requests", n, requests)
@@ -158,7 +152,7 @@ func TestFailsOverAndSharesConnections(t *testing.T) {
 
 func TestOnlyIdempotentRequestsArriveTwice(t *testing.T) {
 	f := newFixture(t, "good", "good")
-	must(t, f.post(t, "hello", false))
+	testkit.Must(t, f.post(t, "hello", false))
 	for idempotent, want := range map[bool]int32{false: 1, true: 2} {
 		err := f.post(t, "abort", idempotent)
 		if got := f.aborted.Swap(0); err == nil || got != want {
@@ -169,9 +163,9 @@ func TestOnlyIdempotentRequestsArriveTwice(t *testing.T) {
 
 func TestBadTargets(t *testing.T) {
 	f := newFixture(t, "good")
-	must(t, f.post(t, "hello", false))
+	testkit.Must(t, f.post(t, "hello", false))
 	other, err := pki.NewAuthority(time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	for want, target := range map[string]serviceclient.Target{
 		"unknown authority":        {Service: f.target.Service, CABundle: other.CertPEM},
 		"no PEM certificate":       {Service: f.target.Service, CABundle: []byte("garbage")},

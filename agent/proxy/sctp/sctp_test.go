@@ -19,17 +19,11 @@ import (
 	"github.com/holt-project/holt/agent/proxy/sctp"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 const backendPort = 5000
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // host speaks the first two packets of SCTP on a raw socket, so the kernel needs no SCTP sockets.
 type host struct {
@@ -41,7 +35,7 @@ func newHost(t *testing.T, ns *nstest.NS, ip netip.Addr) host {
 	// A kernel with SCTP sockets would abort the association.
 	ns.Shell(t, "nft 'table inet test { chain out { type filter hook output priority -400; meta l4proto sctp @th,96,8 6 drop; }; }'")
 	h := host{ip: ip}
-	must(t, ns.Do(func() (err error) {
+	testkit.Must(t, ns.Do(func() (err error) {
 		h.conn, err = net.ListenPacket("ip"+string(dualstack.Family(ip)[3:])+":132", "")
 		return err
 	}))
@@ -97,7 +91,7 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	node, outside := newHost(t, nodeNS, lan.Addr()), newHost(t, outsideNS, lan.Addr().Next())
 	nstest.Join(t, nodeNS, "eth0", lan, outsideNS, "eth0", netip.PrefixFrom(outside.ip, lan.Bits()))
 	var n *network.Network
-	must(t, nodeNS.Do(func() (err error) {
+	testkit.Must(t, nodeNS.Do(func() (err error) {
 		n, err = network.Setup(t.Context(), network.Config{Node: "n", NodeIPs: dualstack.Addrs{node.ip}, PodCIDRs: pods, ClusterCIDRs: pods,
 			ServiceCIDRs: dualstack.Prefixes{services}, StateDir: t.TempDir()}, slog.New(slog.DiscardHandler))
 		return err
@@ -106,13 +100,13 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	pod := func(uid string) host {
 		ns := nstest.New(t)
 		ips, err := n.Attach(t.Context(), uid, ns.Path())
-		must(t, err)
+		testkit.Must(t, err)
 		return newHost(t, ns, ips[0])
 	}
 	client, server := pod("client"), pod("server")
 	clusterIP, nodePort, balancer := netip.AddrPortFrom(services.Addr().Next(), 80), netip.AddrPortFrom(node.ip, 30080), netip.AddrPortFrom(outside.ip.Next(), 80)
 	outsideNS.Shell(t, "ip route add "+balancer.Addr().String()+" via "+node.ip.String())
-	must(t, n.Reserve([]netip.Addr{balancer.Addr()}, nil))
+	testkit.Must(t, n.Reserve([]netip.Addr{balancer.Addr()}, nil))
 	s := &corev1.Service{Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer, ClusterIP: clusterIP.Addr().String(), LoadBalancerSourceRanges: []string{nodeAddress},
 		Ports: []corev1.ServicePort{{Protocol: corev1.ProtocolSCTP, Port: 80, NodePort: 30080}}}}
 	s.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: balancer.Addr().String()}}
@@ -120,7 +114,7 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	table, id := sctp.New(sctp.Config{PodCIDRs: pods, Transact: n.Transact}), byte(0)
 	p, err := proxy.Start(proxy.Config{Node: "n", NodeIPs: dualstack.Addrs{node.ip}, PodCIDRs: pods, ClusterCIDRs: pods,
 		Interceptor: n, ServiceRanges: n.ServiceRanges, Translate: table.Set, Enter: nodeNS.Do}, slog.New(slog.NewTextHandler(t.Output(), nil)))
-	must(t, err)
+	testkit.Must(t, err)
 	defer p.Close()
 	expect := func(what string, from host, to netip.AddrPort, backend, seenAs host) {
 		t.Helper()
@@ -156,7 +150,7 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 
 	nodeNS.Shell(t, "nft delete table inet holt-sctp")
 	for _, want := range []bool{true, false} {
-		must(t, nodeNS.Do(func() error {
+		testkit.Must(t, nodeNS.Do(func() error {
 			restored, err := table.Ensure(&nftables.Conn{})
 			if restored != want {
 				t.Errorf("restored is %t, want %t", restored, want)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth/oidc/oidctest"
 )
 
@@ -82,7 +83,7 @@ func TestFlags(t *testing.T) {
 	i := oidctest.Start(t)
 	elliptic := i.Token(t, nil)
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	must(t, err)
+	testkit.Must(t, err)
 	i.Key.Store(&jose.JSONWebKey{Key: key, Algorithm: "RS256"})
 	o := Options{IssuerURL: i.URL, ClientID: "holt", CAFile: file(t, i.AuthorityPEM)}
 	a := start(t, o)

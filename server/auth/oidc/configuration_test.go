@@ -11,16 +11,17 @@ import (
 
 	authenticationcel "k8s.io/apiserver/pkg/authentication/cel"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth/oidc/oidctest"
 )
 
 func TestReload(t *testing.T) {
 	first, second := oidctest.Start(t), oidctest.Start(t)
 	o := configured(t, entry(first)+bySubject)
-	replace := func(jwt string) { must(t, os.Rename(file(t, header+jwt), o.ConfigFile)) }
+	replace := func(jwt string) { testkit.Must(t, os.Rename(file(t, header+jwt), o.ConfigFile)) }
 	logged, log, err := os.Pipe()
-	must(t, err)
-	t.Cleanup(func() { must(t, errors.Join(log.Close(), logged.Close())) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, errors.Join(log.Close(), logged.Close())) })
 	a := start(t, o, func(a *Authenticator) {
 		a.log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError}))
 	})

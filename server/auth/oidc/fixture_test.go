@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth/oidc/oidctest"
 )
 
@@ -25,16 +26,9 @@ func entry(i *oidctest.Issuer) string {
 	return fmt.Sprintf("- issuer: {url: %q, certificateAuthority: %q, audiences: [holt, second], audienceMatchPolicy: MatchAny}\n", i.URL, i.AuthorityPEM)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func file(t *testing.T, content string) string {
 	path := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(path, []byte(content), 0o600))
+	testkit.Must(t, os.WriteFile(path, []byte(content), 0o600))
 	return path
 }
 
@@ -44,7 +38,7 @@ func configured(t *testing.T, jwt string) Options { return Options{ConfigFile: f
 func start(t *testing.T, o Options, adjust ...func(*Authenticator)) *Authenticator {
 	t.Helper()
 	a, err := New(o, ownIssuer, quiet)
-	must(t, err)
+	testkit.Must(t, err)
 	a.timing = timing{reload: 20 * time.Millisecond, pause: 5 * time.Millisecond, refresh: time.Hour, fetch: time.Hour, wait: time.Hour}
 	for _, f := range adjust {
 		f(a)

@@ -11,16 +11,10 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/s3"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func list(t *testing.T, c s3.Config) error {
 	b, _, err := c.Open("s3://bucket")
@@ -32,17 +26,17 @@ func list(t *testing.T, c s3.Config) error {
 
 func TestObjectsWithOddNamesInPages(t *testing.T) {
 	b, folder, err := s3test.New(t).Config.Open("s3://bucket/a b+ü&%?=/")
-	must(t, err)
+	testkit.Must(t, err)
 	for i := range 6 {
-		must(t, b.Put(t.Context(), fmt.Sprint(folder, i), strings.NewReader("content")))
+		testkit.Must(t, b.Put(t.Context(), fmt.Sprint(folder, i), strings.NewReader("content")))
 	}
-	must(t, b.Delete(t.Context(), folder+"0"))
+	testkit.Must(t, b.Delete(t.Context(), folder+"0"))
 	objects, err := b.List(t.Context(), folder)
 	if err != nil || len(objects) != 5 || objects[4].Size != 7 {
 		t.Fatal(objects, err)
 	}
 	body, _, err := b.Get(t.Context(), objects[4].Key)
-	must(t, err)
+	testkit.Must(t, err)
 	defer body.Close()
 	if got, err := io.ReadAll(body); string(got) != "content" || err != nil {
 		t.Errorf("%q, %v", got, err)
@@ -56,17 +50,17 @@ func TestCredentials(t *testing.T) {
 	t.Setenv("AWS_SESSION_TOKEN", "token")
 	const profiles = "[default]\r\naws_access_key_id = id\r\naws_secret_access_key = secret\r\n[other]\r\naws_access_key_id = no\r\n"
 	wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(profiles)
-	must(t, err)
+	testkit.Must(t, err)
 	for text, want := range map[string]string{profiles: "<nil>", wide: "<nil>", "": "set AWS_ACCESS_KEY_ID",
 		"\ufeffexport AWS_ACCESS_KEY_ID='id'\nAWS_SECRET_ACCESS_KEY=secret": "<nil>",
 		"AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=wrong":                 "check the credentials"} {
-		must(t, os.WriteFile(c.CredentialsFile, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(c.CredentialsFile, []byte(text), 0o600))
 		if err := list(t, c); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)
 		}
 	}
 	c.CredentialsFile = ""
-	must(t, list(t, c))
+	testkit.Must(t, list(t, c))
 }
 
 func TestWrongEndpoints(t *testing.T) {

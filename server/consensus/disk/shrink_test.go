@@ -12,18 +12,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
 // The log of mostlyFree has the entries from firstKept to lastStored.
 const firstKept, lastStored = 57, 64
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func entry(index, term uint64, size int) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{byte(index)}, size)}
@@ -32,23 +26,23 @@ func entry(index, term uint64, size int) *raft.Log {
 func reopen(t *testing.T, s *disk.Storage, dir string) {
 	t.Helper()
 	if s.Close != nil {
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	}
 	var err error
 	*s, err = disk.OpenFiles(dir, hclog.NewNullLogger())
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // mostlyFree returns a storage whose file has 64 MiB of pages, of which 8 are in use. An earlier process has voted.
 func mostlyFree(t *testing.T) (s *disk.Storage, dir string) {
 	s, dir = &disk.Storage{}, t.TempDir()
 	reopen(t, s, dir)
-	t.Cleanup(func() { must(t, s.Close()) })
+	t.Cleanup(func() { testkit.Must(t, s.Close()) })
 	var logs []*raft.Log
 	for i := range uint64(lastStored) {
 		logs = append(logs, entry(i+1, 1, 1<<20))
 	}
-	must(t, errors.Join(s.Log.StoreLogs(logs), s.Log.DeleteRange(1, firstKept-1), s.Stable.Set([]byte("vote"), []byte("s1"))))
+	testkit.Must(t, errors.Join(s.Log.StoreLogs(logs), s.Log.DeleteRange(1, firstKept-1), s.Stable.Set([]byte("vote"), []byte("s1"))))
 	reopen(t, s, dir)
 	return s, dir
 }
@@ -56,7 +50,7 @@ func mostlyFree(t *testing.T) (s *disk.Storage, dir string) {
 func fileSize(t *testing.T, dir string) int64 {
 	t.Helper()
 	info, err := os.Stat(filepath.Join(dir, "raft.db"))
-	must(t, err)
+	testkit.Must(t, err)
 	return info.Size()
 }
 
@@ -96,7 +90,7 @@ func during(t *testing.T, s *disk.Storage, write func(n uint64) error) (n uint64
 		default:
 		}
 		n++
-		must(t, write(n))
+		testkit.Must(t, write(n))
 	}
 	return n
 }
@@ -135,25 +129,25 @@ func TestShrinkDoesNotContinueAnEarlierCopy(t *testing.T) {
 	s, dir := mostlyFree(t)
 	earlier, other := &disk.Storage{}, t.TempDir()
 	reopen(t, earlier, other)
-	must(t, errors.Join(earlier.Log.StoreLog(entry(lastStored, 1, 1)), earlier.Close()))
-	must(t, os.Rename(filepath.Join(other, "raft.db"), filepath.Join(dir, "raft.db.new")))
-	must(t, s.Shrink(t.Context()))
+	testkit.Must(t, errors.Join(earlier.Log.StoreLog(entry(lastStored, 1, 1)), earlier.Close()))
+	testkit.Must(t, os.Rename(filepath.Join(other, "raft.db"), filepath.Join(dir, "raft.db.new")))
+	testkit.Must(t, s.Shrink(t.Context()))
 	wantWhole(t, s, dir, lastStored)
 }
 
 func TestShrinkOnAFullDiskLosesNothing(t *testing.T) {
 	s, dir := mostlyFree(t)
 	var limit syscall.Rlimit
-	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 9 << 20, Max: limit.Max}))
+	testkit.Must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
+	testkit.Must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 9 << 20, Max: limit.Max}))
 	err := s.Shrink(t.Context())
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
+	testkit.Must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
 	if err == nil {
 		t.Error("the copy had room")
 	}
-	must(t, s.Log.StoreLog(entry(lastStored+1, 1, 100)))
+	testkit.Must(t, s.Log.StoreLog(entry(lastStored+1, 1, 100)))
 	wantWhole(t, s, dir, lastStored+1)
-	if must(t, s.Shrink(t.Context())); fileSize(t, dir) > 40<<20 {
+	if testkit.Must(t, s.Shrink(t.Context())); fileSize(t, dir) > 40<<20 {
 		t.Errorf("with room again, the file keeps %d bytes", fileSize(t, dir))
 	}
 }
@@ -162,9 +156,9 @@ func TestUnfinishedFilesOfACrashAreRemoved(t *testing.T) {
 	s, dir := &disk.Storage{}, t.TempDir()
 	reopen(t, s, dir)
 	left := []string{filepath.Join(dir, "raft.db.new"), filepath.Join(dir, "snapshots", "1-2-3.tmp")}
-	must(t, errors.Join(os.WriteFile(left[0], []byte("half"), 0o600), os.MkdirAll(filepath.Join(left[1], "state"), 0o700)))
+	testkit.Must(t, errors.Join(os.WriteFile(left[0], []byte("half"), 0o600), os.MkdirAll(filepath.Join(left[1], "state"), 0o700)))
 	reopen(t, s, dir)
-	must(t, s.Close())
+	testkit.Must(t, s.Close())
 	for _, path := range left {
 		if _, err := os.Stat(path); err == nil {
 			t.Errorf("%s is left over", path)
