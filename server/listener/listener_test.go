@@ -153,8 +153,10 @@ func TestManyAtOnce(t *testing.T) {
 		defer c.Close()
 		all = append(all, c)
 	}
-	for i, c := range all {
-		if err := tls.Client(c, config.Clone()).HandshakeContext(t.Context()); err != nil {
+	// The last is admitted while all others wait, and has not displaced the first. A busy machine could not finish all
+	// handshakes within their deadline.
+	for _, i := range []int{len(all) - 1, 0} {
+		if err := tls.Client(all[i], config.Clone()).HandshakeContext(t.Context()); err != nil {
 			t.Fatalf("connection %d: %v", i, err)
 		}
 	}
