@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -233,6 +234,7 @@ func filler(seed int64) *randfill.Filler {
 }
 
 func TestEncodingKeepsEverything(t *testing.T) {
+	testkit.WithoutRace(t)
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		for seed := range int64(50) {
 			obj := k.New()
@@ -276,6 +278,8 @@ func TestDecodeRefusesGarbage(t *testing.T) {
 }
 
 func TestDefaultingIsIdempotentAndNothingPanics(t *testing.T) {
+	testkit.Slow(t)
+	testkit.WithoutRace(t)
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		for seed := range int64(100) {
 			obj, old := k.New(), k.New()

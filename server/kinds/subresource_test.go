@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -97,6 +98,7 @@ func TestScale(t *testing.T) {
 }
 
 func TestStatusChangesNothingElse(t *testing.T) {
+	testkit.WithoutRace(t)
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		status, found := k.Subresources["status"]
 		if !found {

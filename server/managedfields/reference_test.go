@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/structured-merge-diff/v6/fieldpath"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/managedfields"
 )
@@ -19,6 +20,7 @@ import (
 // TestUpdatesAreTrackedAsKubernetesDoes compares the managedFields of random objects, created and then changed, with those that
 // the library finds with client-go's own schema and scheme.
 func TestUpdatesAreTrackedAsKubernetesDoes(t *testing.T) {
+	testkit.WithoutRace(t)
 	tracker, converter := managedfields.New(), applyconfigurations.NewTypeConverter(scheme.Scheme)
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		if !scheme.Scheme.Recognizes(k.GVK) {

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/randfill"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/managedfields"
 )
@@ -95,6 +96,7 @@ func TestApplyOfEveryKind(t *testing.T) {
 
 // TestEveryFieldIsKnown fills objects with random values: the schema must know every field of the Go types.
 func TestEveryFieldIsKnown(t *testing.T) {
+	testkit.WithoutRace(t)
 	tracker := managedfields.New()
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		for seed := range int64(20) {
