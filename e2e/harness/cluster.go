@@ -190,13 +190,26 @@ func (c *Cluster) Leader(ctx context.Context) (string, error) {
 	return leader, err
 }
 
-// awaitPause is the pause between two looks at another process.
-const awaitPause = 50 * time.Millisecond
+const (
+	// awaitPause is the pause between two looks at another process.
+	awaitPause = 50 * time.Millisecond
+	// commandPause is longer, because one start of kubectl takes more processor time than awaitPause.
+	commandPause = 500 * time.Millisecond
+)
 
 // Await calls probe until it returns nil. If ctx ends first, the error names what was awaited, and what the last whole
 // probe said.
 func Await(ctx context.Context, what string, probe func(context.Context) error) error {
-	tick := time.NewTicker(awaitPause)
+	return await(ctx, awaitPause, what, probe)
+}
+
+// AwaitCommand is Await for a probe that starts a program. It probes less often.
+func AwaitCommand(ctx context.Context, what string, probe func(context.Context) error) error {
+	return await(ctx, commandPause, what, probe)
+}
+
+func await(ctx context.Context, pause time.Duration, what string, probe func(context.Context) error) error {
+	tick := time.NewTicker(pause)
 	defer tick.Stop()
 	var last error
 	for {

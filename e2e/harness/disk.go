@@ -117,7 +117,20 @@ func (d *Disk) mount(ctx context.Context) error {
 	return command(ctx, "mount", "-o", "loop,commit=300", d.image, d.data)
 }
 
-func (d *Disk) unmount(ctx context.Context) error { return command(ctx, "umount", d.data) }
+// unmount waits for the loop device, since a mount would reuse the old file system. Any container that starts on this
+// machine holds a copy of all mounts for a moment.
+func (d *Disk) unmount(ctx context.Context) error {
+	if err := command(ctx, "umount", d.data); err != nil {
+		return err
+	}
+	return Await(ctx, "the loop device is free", func(ctx context.Context) error {
+		devices, err := exec.CommandContext(ctx, "losetup", "--associated", d.image).Output()
+		if len(devices) > 0 {
+			return errors.New(string(devices))
+		}
+		return err
+	})
+}
 
 func (d *Disk) mounted() (bool, error) {
 	var here, above unix.Stat_t

@@ -7,7 +7,7 @@
 //	        └─ Disk              a server's data folder on a disk of its own: full, hung, slow, read-only, without power
 //
 // Everything that waits does so for a condition and until the caller's context ends; the error then says what was
-// seen last. Nothing here asserts: it reports, and tests and benchmarks judge.
+// seen last. Apart from RequirePrograms, nothing here fails a test: it reports, and tests and benchmarks judge.
 //
 // A Cluster and what it returns may be used by any goroutine. A Load and a Writer belong to their caller, who stops
 // them; both join their goroutines when they stop. A Disk belongs to one goroutine.

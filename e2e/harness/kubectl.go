@@ -12,6 +12,9 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
+// RareCollections is for the environment of kubectl, which otherwise spends a fifth of its short life collecting garbage.
+const RareCollections = "GOGC=800"
+
 // WriteKubeconfig writes a kubeconfig for the administrator at one server, with a namespace for its default.
 func (c *Cluster) WriteKubeconfig(file, serverURL, namespace string) error {
 	data := c.identity.Kubeconfig(serverURL, admin)
@@ -38,6 +41,7 @@ func (c *Cluster) Kubectl(ctx context.Context, args ...string) (string, error) {
 	}
 	args = append([]string{"--kubeconfig", c.Local.Kubeconfig(), "--server", server}, args...)
 	cmd := exec.CommandContext(ctx, c.programs.Kubectl, args...)
+	cmd.Env = append(os.Environ(), RareCollections)
 	var out, errOut bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errOut
 	if err := cmd.Run(); err != nil {

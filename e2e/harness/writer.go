@@ -18,9 +18,11 @@ const (
 	// writeTimeout bounds a Writer's write. It exceeds the time that a server looks for a leader, so a failed write is the
 	// cluster's verdict and not a sign of a slow machine.
 	writeTimeout = 15 * time.Second
+	// pacedPause follows each write of a paced Writer.
+	pacedPause = 20 * time.Millisecond
 )
 
-// Writer creates ConfigMaps without a pause and remembers which of them the cluster acknowledged.
+// Writer creates ConfigMaps and remembers which of them the cluster acknowledged.
 type Writer struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
@@ -31,8 +33,18 @@ type Writer struct {
 	last   error
 }
 
-// StartWriter begins to write through one client, from several goroutines, in a namespace that exists.
+// StartWriter begins to write through one client, from several goroutines, in a namespace that exists. It does not
+// pause, so some write is always under way.
 func StartWriter(ctx context.Context, c *client.Client, namespace, prefix string, goroutines int) *Writer {
+	return startWriter(ctx, c, namespace, prefix, goroutines, 0)
+}
+
+// StartPacedWriter is StartWriter for long waits. It leaves the processors to others.
+func StartPacedWriter(ctx context.Context, c *client.Client, namespace, prefix string, goroutines int) *Writer {
+	return startWriter(ctx, c, namespace, prefix, goroutines, pacedPause)
+}
+
+func startWriter(ctx context.Context, c *client.Client, namespace, prefix string, goroutines int, pause time.Duration) *Writer {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &Writer{cancel: cancel}
 	for g := range goroutines {
@@ -44,6 +56,7 @@ func StartWriter(ctx context.Context, c *client.Client, namespace, prefix string
 				if err != nil {
 					Sleep(ctx, awaitPause)
 				}
+				Sleep(ctx, pause)
 			}
 		})
 	}
