@@ -61,7 +61,7 @@ type acmeScenario struct {
 }
 
 func TestACME(t *testing.T) {
-	t.Setenv("NO_PROXY", "*") // the servers must reach the test's CA directly
+	sideBySide(t, long)
 	s := &acmeScenario{c: ownCluster(t, harness.Size{Servers: 3, Agents: 3})}
 	s.inDNS.Store(3)
 	address, err := s.c.Gateway()
@@ -199,13 +199,13 @@ func (s *acmeScenario) renewalUnderLoad(t *testing.T) {
 func (s *acmeScenario) gateway(t *testing.T) {
 	s.create(t, acmeGateway)
 	s.awaitTrusted(t, "gateway.test")
-	must(t, harness.Await(within(t, bound), "the Gateway has an Event", func(ctx context.Context) error {
+	must(t, harness.AwaitCommand(within(t, bound), "the Gateway has an Event", func(ctx context.Context) error {
 		if out, err := s.c.Kubectl(ctx, "events", "-n", "acme", "--for=gateway/secure"); !strings.Contains(out, "CertificateWildcard") {
 			return fmt.Errorf("the Events are %q: %v", out, err)
 		}
 		return nil
 	}))
-	must(t, harness.Await(within(t, bound), "the listeners have conditions", func(ctx context.Context) error {
+	must(t, harness.AwaitCommand(within(t, bound), "the listeners have conditions", func(ctx context.Context) error {
 		out, err := s.c.Kubectl(ctx, "get", "-n", "acme", "gateway/secure", "-o",
 			`jsonpath={.status.listeners[*].conditions[?(@.type=="holt.dev/CertificateIssued")].reason}`)
 		if out != "Issued Wildcard" {
@@ -226,7 +226,7 @@ func (s *acmeScenario) status(t *testing.T) {
 	for _, server := range s.c.Servers()[:2] {
 		must(t, s.c.Local.Kill(within(t, bound), server.Name))
 	}
-	must(t, harness.Await(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
+	must(t, harness.AwaitCommand(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
 		var r overview.Report
 		must(t, json.Unmarshal([]byte(holt(t, "status", "-o", "json", "--kubeconfig", s.c.Local.Kubeconfig())), &r))
 		if text = r.Text(false); !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+1 {

@@ -180,7 +180,7 @@ func (l *leases) await(text string, args ...string) {
 	l.t.Helper()
 	command := append([]string{"netns", "exec", l.hosts["server-1"].NetNS, programs.Kubectl, "--request-timeout=5s",
 		"--kubeconfig", filepath.Join(l.c.Local.DataDir("server-1"), "admin.kubeconfig")}, args...)
-	must(l.t, harness.Await(within(l.t, bound), "kubectl "+strings.Join(args, " ")+" prints "+text, func(ctx context.Context) error {
+	must(l.t, harness.AwaitCommand(within(l.t, bound), "kubectl "+strings.Join(args, " ")+" prints "+text, func(ctx context.Context) error {
 		if out, err := exec.CommandContext(ctx, "ip", command...).CombinedOutput(); err != nil || !strings.Contains(string(out), text) {
 			return fmt.Errorf("%v: %s", err, out)
 		}
@@ -206,6 +206,7 @@ func (l *leases) checkWhole() {
 
 // TestSoleServerAndAgentChangeAddresses changes no flag: the agent finds the moved server by gossip, and remembers it.
 func TestSoleServerAndAgentChangeAddresses(t *testing.T) {
+	sideBySide(t, medium)
 	l := newLeases(t, harness.Size{Servers: 1, Agents: 1, Combined: true})
 	l.stop("server-1")
 	l.renumber("server-1")
@@ -232,6 +233,7 @@ func TestSoleServerAndAgentChangeAddresses(t *testing.T) {
 // TestClusterChangesAddresses moves one server of three, and then all machines at once to another network.
 // $HOLT_IP_FAMILY names another family than IPv6.
 func TestClusterChangesAddresses(t *testing.T) {
+	sideBySide(t, medium)
 	family := cmp.Or(localcluster.IPFamily(os.Getenv("HOLT_IP_FAMILY")), localcluster.IPv6)
 	l := newLeases(t, harness.Size{Servers: 3, Agents: 1, Combined: true, IPFamily: family})
 	l.stop("server-1")

@@ -10,6 +10,7 @@ import (
 )
 
 func TestBackupInS3AndDrill(t *testing.T) {
+	sideBySide(t, short)
 	store := s3test.New(t)
 	store.Put("other.txt", "This file is not a backup.")
 	runScripts(t, ownCluster(t, harness.Size{Servers: 1, Agents: 1}), testscript.Params{Files: []string{"testdata/s3.txtar"},

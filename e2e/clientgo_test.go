@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"strconv"
 	"sync"
 	"testing"
@@ -27,9 +28,7 @@ import (
 // TestClientsOfServersThatAreKilled runs client-go's informers and leader election, one of each for each server and one
 // that takes any server, as behind a load balancer, while every server in turn loses its power.
 func TestClientsOfServersThatAreKilled(t *testing.T) {
-	// client-go asks a silent connection whether it lives; by default it takes 45 s to give up a host without power.
-	t.Setenv("HTTP2_READ_IDLE_TIMEOUT_SECONDS", "2")
-	t.Setenv("HTTP2_PING_TIMEOUT_SECONDS", "2")
+	sideBySide(t, medium)
 	c := ownCluster(t, usual)
 	const namespace = "client-go"
 	must(t, c.NewNamespace(within(t, bound), namespace))
@@ -103,10 +102,15 @@ func clientGo(t *testing.T, c *harness.Cluster, servers []localcluster.Host) kub
 		}
 		return nil, failures
 	}
-	client, err := kubernetes.NewForConfig(&rest.Config{
-		Host: "https://kubernetes.default.svc", Dial: dial, QPS: -1,
+	tls, err := rest.TLSConfigFor(&rest.Config{
 		TLSClientConfig: rest.TLSClientConfig{CertData: identity.CertPEM, KeyData: identity.KeyPEM, CAData: identity.AuthorityPEM},
 	})
+	must(t, err)
+	// With its own pings, client-go takes 45 s to give up a host without power.
+	transport := &http.Transport{DialContext: dial, TLSClientConfig: tls, TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true,
+		HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 2 * time.Second}}
+	t.Cleanup(transport.CloseIdleConnections)
+	client, err := kubernetes.NewForConfig(&rest.Config{Host: "https://kubernetes.default.svc", Transport: transport, QPS: -1})
 	must(t, err)
 	return client
 }
@@ -204,6 +208,7 @@ func (w *counters) run(ctx context.Context) {
 			w.last = err
 		}
 		w.mu.Unlock()
+		harness.Sleep(ctx, 5*time.Millisecond) // leaves the processors to the other tests
 	}
 }
 

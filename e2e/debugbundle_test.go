@@ -44,7 +44,7 @@ panic: $panic
 	must(t, err)
 	_, err = log.WriteString(lines)
 	must(t, errors.Join(err, log.Close()))
-	must(t, harness.Await(within(t, 2*bound), "an event quotes the probe", func(ctx context.Context) error {
+	must(t, harness.AwaitCommand(within(t, 2*bound), "an event quotes the probe", func(ctx context.Context) error {
 		events, err := c.Kubectl(ctx, "get", "events")
 		for secret, place := range p {
 			if place == "probeOutput" && strings.Contains(events, secret) {

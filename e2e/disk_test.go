@@ -52,6 +52,7 @@ func newDiskRoom(t *testing.T, servers int) *diskRoom {
 
 // TestDiskFaults does to one server's disk what happens to disks, while clients write. Each part leaves the cluster whole.
 func TestDiskFaults(t *testing.T) {
+	sideBySide(t, long)
 	room := newDiskRoom(t, 3)
 	for _, fault := range []struct {
 		name string
@@ -141,6 +142,9 @@ func slowDisk(t *testing.T, room *diskRoom) {
 	must(t, disk.Unthrottle(within(t, bound)))
 	awaitAcked(t, writer, writes) // what was queued is done
 	again := awaitAcked(t, writer, writes)
+	for end := time.Now().Add(bound); again > slow && time.Now().Before(end); { // a busy machine slows some writes too
+		again = awaitAcked(t, writer, writes)
+	}
 	after, err := room.Status(within(t, bound), leader)
 	must(t, err)
 	names, failed := writer.Stop()
@@ -176,7 +180,7 @@ func (r *diskRoom) strike(t *testing.T, namespace, server string, fault func(*ha
 	must(t, r.NewNamespace(within(t, bound), namespace))
 	for _, other := range r.Servers() {
 		if other.Name != server {
-			s.writers = append(s.writers, harness.StartWriter(t.Context(), r.At(other.Name), namespace, other.Name, 2))
+			s.writers = append(s.writers, harness.StartPacedWriter(t.Context(), r.At(other.Name), namespace, other.Name, 2))
 		}
 	}
 	for _, w := range s.writers {

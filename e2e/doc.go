@@ -32,6 +32,9 @@
 //	LIVES, IDENTITIES         formats for kubectl get -o: the start times of containers, and the UIDs of objects
 //	ALL                       a list of kinds for kubectl get
 //
-// The tests run one after the other; the scripts of one cluster run concurrently. Other local clusters may run
-// meanwhile, but no second e2e run. Clusters are named e2e-PID-N. A run first removes the clusters of killed runs.
+// Each test begins with alone or with sideBySide, which skip it under -short and without root. The tests that call alone
+// run first, one after the other. The others have clusters of their own and run side by side, the longest first: two for
+// each core, or as many as -parallel says. They must not use t.Setenv, and must not keep a processor busy for long.
+//
+// Other local clusters may run meanwhile. Clusters are named e2e-PID-N. A run first removes the clusters of killed runs.
 package e2e

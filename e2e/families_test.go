@@ -71,12 +71,14 @@ spec:
 `
 
 func TestDualStackCluster(t *testing.T) {
+	sideBySide(t, short)
 	// The server's own agent finds its IPv6 address by itself.
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1, Combined: true, IPFamily: localcluster.DualStack})
 	testFamilies(t, c, corev1.IPv4Protocol, corev1.IPv6Protocol)
 }
 
 func TestIPv6OnlyCluster(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 2, Agents: 1, Combined: true, IPFamily: localcluster.IPv6})
 	for _, host := range append(c.Servers(), c.Agents()...) {
 		networkNode{c, host}.shell(t, "ip -4 address flush dev eth0")
@@ -147,7 +149,7 @@ func (n networkNode) apply(t *testing.T, format string, values ...any) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "objects.yaml")
 	must(t, os.WriteFile(file, fmt.Appendf(nil, format, values...), 0o600))
-	must(t, harness.Await(within(t, bound), "the objects are applied", func(ctx context.Context) error {
+	must(t, harness.AwaitCommand(within(t, bound), "the objects are applied", func(ctx context.Context) error {
 		_, err := n.cluster.Kubectl(ctx, "apply", "-n", "net", "-f", file)
 		return err
 	}))

@@ -126,6 +126,7 @@ func token(t *testing.T, c *harness.Cluster, role string) string {
 
 // TestTokens joins with tokens that do not admit the node.
 func TestTokens(t *testing.T) {
+	alone(t)
 	c := sharedCluster(t)
 	unchanged(t, c)
 	s := newStranger(t, c)
@@ -165,6 +166,7 @@ func withOtherSecret(t *testing.T, token string) string {
 
 // TestDataFolders starts nodes on folders that are another's.
 func TestDataFolders(t *testing.T) {
+	alone(t)
 	c := sharedCluster(t)
 	unchanged(t, c)
 	s := newStranger(t, c)
@@ -202,6 +204,7 @@ func runUntilItServes(t *testing.T, s stranger, args []string) {
 
 // TestPortInUse starts a server where somebody else listens.
 func TestPortInUse(t *testing.T) {
+	alone(t)
 	c := sharedCluster(t)
 	s := newStranger(t, c)
 	listener, err := net.Listen("tcp", net.JoinHostPort(s.address, "6443"))
@@ -213,6 +216,7 @@ func TestPortInUse(t *testing.T) {
 
 // TestFlags gives flags values that make no sense.
 func TestFlags(t *testing.T) {
+	sideBySide(t, short)
 	dir := t.TempDir()
 	for _, c := range []struct{ args, want string }{
 		{"server --bind here", "--bind"},
@@ -248,6 +252,7 @@ func TestFlags(t *testing.T) {
 
 // TestNotRoot runs as nobody what needs root.
 func TestNotRoot(t *testing.T) {
+	sideBySide(t, short)
 	const nobody = 65534
 	dir, err := os.MkdirTemp("", "holt-e2e-nobody")
 	must(t, err)

@@ -20,6 +20,7 @@ const (
 
 // TestLossOfTheLeader takes the power of the leading server while clients write.
 func TestLossOfTheLeader(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, usual)
 	const namespace, selector = "leader", "app=whoami"
 	port := whoamiIn(t, c, namespace, 3)

@@ -27,6 +27,7 @@ type balancedCluster struct {
 }
 
 func TestLoadBalancers(t *testing.T) {
+	sideBySide(t, medium)
 	c := ownCluster(t, harness.Size{Servers: 3, Combined: true, IPFamily: "dual", LoadBalancers: true})
 	leader, err := c.Leader(within(t, bound))
 	must(t, err)

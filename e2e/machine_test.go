@@ -34,7 +34,7 @@ func (h hostShell) run(script string) (string, error) {
 // await repeats a script until it has the outcome and prints the texts. On a busy machine the leader can change at any time.
 func (h hostShell) await(succeeds bool, script string, texts ...string) (out string) {
 	h.t.Helper()
-	must(h.t, harness.Await(within(h.t, 4*bound), script, func(context.Context) (err error) {
+	must(h.t, harness.AwaitCommand(within(h.t, 4*bound), script, func(context.Context) (err error) {
 		out, err = h.run(script)
 		for _, text := range append(texts, "") {
 			if (err == nil) != succeeds || !strings.Contains(out, text) {
@@ -77,7 +77,7 @@ func applyTemplate(t *testing.T, c *harness.Cluster, name string, value func(str
 	must(t, err)
 	file := filepath.Join(t.TempDir(), name)
 	must(t, os.WriteFile(file, []byte(os.Expand(string(template), value)), 0o600))
-	must(t, harness.Await(within(t, 2*bound), "applying "+name, func(ctx context.Context) error {
+	must(t, harness.AwaitCommand(within(t, 2*bound), "applying "+name, func(ctx context.Context) error {
 		_, err := c.Kubectl(ctx, "apply", "-f", file)
 		return err
 	}))
@@ -85,6 +85,7 @@ func applyTemplate(t *testing.T, c *harness.Cluster, name string, value func(str
 
 // TestMachineCommands runs the commands of docs/operate/troubleshooting.md, and takes a cluster apart machine by machine.
 func TestMachineCommands(t *testing.T) {
+	sideBySide(t, long)
 	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1, Combined: true})
 	one, two, three := hostShell{t, c.Servers()[0]}, hostShell{t, c.Servers()[1]}, hostShell{t, c.Servers()[2]}
 	worker, hostPath := hostShell{t, c.Agents()[0]}, t.TempDir()

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -28,6 +29,7 @@ const bound = time.Minute
 // usual is the size of cluster that most scenarios use.
 var usual = harness.Size{Servers: 3, Agents: 2}
 
+// programs is set by alone and sideBySide, before any two tests run at once.
 var programs harness.Programs
 
 func TestMain(m *testing.M) {
@@ -35,8 +37,12 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	var err error
-	if programs, err = harness.FindPrograms(); err != nil {
+	flag.Parse()
+	if testing.Short() || os.Geteuid() != 0 {
+		return m.Run() // no test gets past its first line
+	}
+	// The servers inherit NO_PROXY, and must reach the CA of TestACME directly.
+	if err := errors.Join(turns.open(), os.Setenv("NO_PROXY", "*")); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
@@ -61,9 +67,11 @@ func run(m *testing.M) int {
 
 var counter atomic.Int32
 
-func newName() string { return fmt.Sprintf("%s%d-%d", namePrefix, os.Getpid(), counter.Add(1)) }
+// newName pads the number, so that no name begins with another.
+func newName() string { return fmt.Sprintf("%s%d-%03d", namePrefix, os.Getpid(), counter.Add(1)) }
 
 // shared is the cluster of all tests that leave a cluster whole. It starts with the first of them.
+// They run alone, except for TestScripts.
 var shared struct {
 	once    sync.Once
 	cluster *harness.Cluster

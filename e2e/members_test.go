@@ -28,7 +28,7 @@ type member struct {
 // counts as a voter.
 func awaitMembers(t *testing.T, c *harness.Cluster, d time.Duration, want ...string) {
 	t.Helper()
-	must(t, harness.Await(within(t, d), "the servers are "+strings.Join(want, ", "), func(ctx context.Context) error {
+	must(t, harness.AwaitCommand(within(t, d), "the servers are "+strings.Join(want, ", "), func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, programs.Holt, "member", "list", "-o", "json", "--kubeconfig", c.Local.Kubeconfig())
 		out, err := cmd.Output()
 		if err != nil {
@@ -73,6 +73,7 @@ func background(t *testing.T, args []string) (ended <-chan error, out *strings.B
 
 // TestServersComeAndGo lets a fourth server join, takes the power of one of the first three, and removes one for good.
 func TestServersComeAndGo(t *testing.T) {
+	sideBySide(t, long)
 	c := ownCluster(t, harness.Size{Servers: 3})
 	s := newStranger(t, c)
 	args := s.server(token(t, c, localcluster.RoleServer))
@@ -103,6 +104,7 @@ func TestServersComeAndGo(t *testing.T) {
 
 // TestLostMajority takes the power of two servers of three for good, and goes on with the third.
 func TestLostMajority(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 3})
 	const namespace = "lost"
 	must(t, c.NewNamespace(within(t, bound), namespace))
@@ -155,6 +157,7 @@ func TestLostMajority(t *testing.T) {
 
 // TestStopOfTheLeader ends the leader's process in good order while clients write: no write may fail.
 func TestStopOfTheLeader(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 3})
 	const namespace = "stop"
 	must(t, c.NewNamespace(within(t, bound), namespace))

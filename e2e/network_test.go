@@ -26,6 +26,7 @@ type networkNode struct {
 
 // TestNodeNetwork does to a node what its owner and other programs do.
 func TestNodeNetwork(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1})
 	n := networkNode{c, c.Agents()[0]}
 	// The listeners are there before the agent, as after a boot.
@@ -112,7 +113,7 @@ func (n networkNode) awaitWget(t *testing.T, url, want string) {
 // awaitOutput runs kubectl until its output or its error contains want.
 func (n networkNode) awaitOutput(t *testing.T, want string, args ...string) {
 	t.Helper()
-	must(t, harness.Await(within(t, bound), "kubectl prints "+want, func(ctx context.Context) error {
+	must(t, harness.AwaitCommand(within(t, bound), "kubectl prints "+want, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, bound/4)
 		defer cancel()
 		if got := fmt.Sprint(n.cluster.Kubectl(ctx, args...)); !strings.Contains(got, want) {

@@ -41,6 +41,7 @@ spec:
 `
 
 func TestNetworkPolicyAndDNSSettings(t *testing.T) {
+	sideBySide(t, medium)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	settings := []string{"create", "configmap", "-n", "kube-system", "holt-dns", "--from-literal"}
 	networkNode{cluster: c}.awaitOutput(t, "aliases, line 1: write a name and then its target", append(settings, "aliases=shop.test")...)

@@ -12,6 +12,7 @@ import (
 
 // TestOperations types the commands of docs/start/high-availability.md, and causes the day's events between its sections.
 func TestOperations(t *testing.T) {
+	sideBySide(t, long)
 	c := ownCluster(t, harness.Size{Servers: 3, Combined: true})
 	page := openPage(t, c, "start/high-availability.md")
 	awaitSite := func(machines int) {

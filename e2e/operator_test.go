@@ -26,6 +26,7 @@ const greetingsV1 = "/apis/example.com/v1/namespaces/default/greetings/"
 
 // TestOperator runs e2e/programs/operator, and cuts the power of the leading server and of the leading replica's node.
 func TestOperator(t *testing.T) {
+	sideBySide(t, long)
 	with := programs
 	with.Images = operatorImage(t)
 	c := ownClusterOf(t, with, usual)

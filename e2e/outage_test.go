@@ -15,6 +15,7 @@ import (
 
 // TestOutagesEvictNothing has real outages of the table in docs/operate/outages.md.
 func TestOutagesEvictNothing(t *testing.T) {
+	sideBySide(t, long)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	whoamiIn(t, c, "outage", 4)
 	kubectl(t, c, "apply", "-n", "outage", "-f", "testdata/outage.yaml")
@@ -22,7 +23,7 @@ func TestOutagesEvictNothing(t *testing.T) {
 		return kubectl(t, c, "get", "-n", "outage", what, "-o", "jsonpath="+path)
 	}
 	pods := func(selector string) string {
-		must(t, harness.Await(within(t, bound), "no node has a taint", func(ctx context.Context) error {
+		must(t, harness.AwaitCommand(within(t, bound), "no node has a taint", func(ctx context.Context) error {
 			taints, err := c.Kubectl(ctx, "get", "nodes", "-o", "jsonpath={.items[*].spec.taints}")
 			if strings.TrimSpace(taints) != "" {
 				return errors.New(taints)
@@ -66,12 +67,13 @@ func TestOutagesEvictNothing(t *testing.T) {
 
 // TestThreeMachines runs three hosts that are server and agent both. Their kubeconfig names the virtual IP.
 func TestThreeMachines(t *testing.T) {
+	sideBySide(t, medium)
 	c := ownCluster(t, harness.Size{Servers: 3, Combined: true})
 	awaitHolder(t, c, "")
 	port := whoamiIn(t, c, "three", 3)
 	printed := func(pattern string, args ...string) {
 		t.Helper()
-		must(t, harness.Await(within(t, bound), "kubectl prints "+pattern, func(ctx context.Context) error {
+		must(t, harness.AwaitCommand(within(t, bound), "kubectl prints "+pattern, func(ctx context.Context) error {
 			cmd := exec.CommandContext(ctx, programs.Kubectl, append(args, "--request-timeout=5s", "--kubeconfig", c.Local.Kubeconfig())...)
 			if out, err := cmd.CombinedOutput(); err != nil || !regexp.MustCompile(pattern).Match(out) {
 				return errors.Join(err, errors.New(string(out)))

@@ -54,7 +54,7 @@ func (p typedPage) typeSection(heading string, texts ...string) {
 // typeLine repeats a command until it succeeds, and returns the output of all attempts.
 func (p typedPage) typeLine(command string) (all string) {
 	p.t.Helper()
-	must(p.t, harness.Await(within(p.t, 3*bound), command, func(ctx context.Context) error {
+	must(p.t, harness.AwaitCommand(within(p.t, 3*bound), command, func(ctx context.Context) error {
 		out, err := typeCommand(ctx, p.dir, command)
 		all += out
 		return err

@@ -22,6 +22,7 @@ const (
 // TestPowerCut takes the power of a server that nobody else can help, at random moments while clients write, and starts
 // it on what its disk held then: everything that it acknowledged must be there.
 func TestPowerCut(t *testing.T) {
+	sideBySide(t, short)
 	cuts := fewPowerCuts
 	if n := os.Getenv(powerCutsEnv); n != "" {
 		var err error

@@ -22,6 +22,7 @@ import (
 // TestReleasedInterfaceStays asks a cluster for every route, resource and metric in testdata/released. Additions are
 // free. The cluster is the test's own, because one route rotates the keys.
 func TestReleasedInterfaceStays(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1})
 	kubectl(t, c, "run", "p", "--image=holt.local/whoami:1")
 	kubectl(t, c, "wait", "pod/p", "--for=condition=Ready", "--timeout=90s")

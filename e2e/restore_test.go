@@ -26,12 +26,14 @@ import (
 // TestLargeBackup restores a state of $HOLT_BACKUP_MB that does not compress. With -v it prints times and peak memory.
 // The running cluster has $HOLT_BACKUP_SERVERS servers, each with $HOLT_BACKUP_CPU_PERCENT of a core.
 func TestLargeBackup(t *testing.T) {
+	sideBySide(t, short)
 	megabytes, err := strconv.Atoi(cmp.Or(os.Getenv("HOLT_BACKUP_MB"), "10"))
 	must(t, err)
 	restoreBothWays(t, programs.Holt, megabytes, 1)
 }
 
 func TestBackupOfTheRelease(t *testing.T) {
+	sideBySide(t, short)
 	released, err := filepath.Abs(cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-v0.1.0"))
 	must(t, err)
 	restoreBothWays(t, released, 1, 0)

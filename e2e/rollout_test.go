@@ -22,6 +22,7 @@ const sentPerSecond, leastRate = 500, 100
 // TestRollingUpdateLosesNoRequest updates and rolls back a Deployment while the machine sends through the node port of
 // every node, and a pod through the Service's name.
 func TestRollingUpdateLosesNoRequest(t *testing.T) {
+	alone(t)
 	c := sharedCluster(t)
 	const namespace = "rolling"
 	port := whoamiIn(t, c, namespace, 3)
@@ -52,6 +53,7 @@ func TestRollingUpdateLosesNoRequest(t *testing.T) {
 // TestDrainLosesNoRequest moves a Deployment off a node, while the machine sends through the node port of every node.
 // Then it kills that node's agent under load.
 func TestDrainLosesNoRequest(t *testing.T) {
+	alone(t)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	const namespace = "drained"
 	urls := awaitNodePorts(t, c, whoamiIn(t, c, namespace, 3))

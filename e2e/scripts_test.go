@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,10 +22,12 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/client"
 )
 
 // TestScripts runs the scripts that share a cluster.
 func TestScripts(t *testing.T) {
+	sideBySide(t, long)
 	c := sharedCluster(t)
 	runScripts(t, c, testscript.Params{Dir: "testdata/shared"})
 }
@@ -34,9 +38,11 @@ func TestScriptsWithTheirOwnCluster(t *testing.T) {
 	must(t, err)
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
+			sideBySide(t, medium)
 			runScripts(t, ownCluster(t, usual), testscript.Params{Files: []string{file}})
 		})
 	}
+	t.Parallel() // after the loop, so that the scripts are in the queue before the first turn is given
 }
 
 func runScripts(t *testing.T, c *harness.Cluster, p testscript.Params) {
@@ -47,7 +53,10 @@ func runScripts(t *testing.T, c *harness.Cluster, p testscript.Params) {
 	must(t, os.Symlink(c.Programs().Helm, filepath.Join(programs, "helm")))
 	s := scripted{c}
 	ownSetup := p.Setup
+	running := make(chan struct{}, min(runtime.GOMAXPROCS(0), 4))
 	p.Setup = func(env *testscript.Env) error {
+		running <- struct{}{}
+		env.Defer(func() { <-running })
 		if err := s.setup(env, programs); err != nil || ownSetup == nil {
 			return err
 		}
@@ -93,7 +102,7 @@ func (s scripted) setup(env *testscript.Env, programs string) error {
 		// Side by side with other scripts; what is left, also when no server answers any more, goes with the cluster.
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		_, _ = s.cluster.Kubectl(ctx, "delete", "namespace", namespace, "--wait=false")
+		_ = s.cluster.API.Do(ctx, client.Request{Method: http.MethodDelete, Path: "/api/v1/namespaces/" + namespace}, nil)
 	})
 	kubeconfig := filepath.Join(env.WorkDir, "kubeconfig")
 	server := s.cluster.Servers()[0]
@@ -103,6 +112,7 @@ func (s scripted) setup(env *testscript.Env, programs string) error {
 	env.Setenv("PATH", programs+string(os.PathListSeparator)+env.Getenv("PATH"))
 	env.Setenv("HOME", env.WorkDir) // kubectl caches discovery there
 	env.Setenv("KUBECONFIG", kubeconfig)
+	env.Vars = append(env.Vars, harness.RareCollections)
 	env.Setenv("KUBECTL", filepath.Dir(s.cluster.Programs().Kubectl)) // for pods that mount it
 	env.Setenv("NAMESPACE", namespace)
 	env.Setenv("CLUSTER", s.cluster.Local.Name())
@@ -146,7 +156,7 @@ func eventually(ts *testscript.TestScript, neg bool, args []string) {
 	var out, errOut bytes.Buffer
 	ctx, cancel := context.WithTimeout(context.Background(), bound)
 	defer cancel()
-	err = harness.Await(ctx, args[0]+" is printed", func(ctx context.Context) error {
+	err = harness.AwaitCommand(ctx, args[0]+" is printed", func(ctx context.Context) error {
 		out.Reset()
 		errOut.Reset()
 		cmd, err := scriptCommand(ctx, ts, args[1], args[2:])
@@ -198,7 +208,7 @@ func scriptCommand(ctx context.Context, ts *testscript.TestScript, name string, 
 		}
 		cmd := exec.CommandContext(ctx, file, args...)
 		cmd.Dir = ts.MkAbs(".")
-		for _, key := range []string{"PATH", "HOME", "KUBECONFIG"} {
+		for _, key := range []string{"PATH", "HOME", "KUBECONFIG", "GOGC"} {
 			cmd.Env = append(cmd.Env, key+"="+ts.Getenv(key))
 		}
 		return cmd, nil

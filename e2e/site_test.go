@@ -28,6 +28,7 @@ import (
 
 // TestSite types the commands of docs/network/ingress.md, and then changes the site under load.
 func TestSite(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	api, first, second := c.At(c.Servers()[0].Name), c.Agents()[0], c.Agents()[1]
 	ingresses := networkingv1.SchemeGroupVersion.WithResource("ingresses")
@@ -37,13 +38,13 @@ func TestSite(t *testing.T) {
 	}
 	awaitStatus := func(want ...string) {
 		t.Helper()
-		await("the status", func(ctx context.Context) error {
+		must(t, harness.AwaitCommand(within(t, bound), "the status", func(ctx context.Context) error {
 			out, err := c.Kubectl(ctx, "get", "ingress", "site", "-o", "jsonpath={.status.loadBalancer.ingress[*].ip}")
 			if !slices.Equal(strings.Fields(out), slices.Sorted(slices.Values(want))) {
 				return errors.Join(err, fmt.Errorf("it has %q, want %q", out, want))
 			}
 			return nil
-		})
+		}))
 	}
 	awaitFree := func(node string) {
 		t.Helper()
@@ -104,6 +105,7 @@ func TestSite(t *testing.T) {
 
 // A server keeps the sockets of its agent as systemd does, so no connection is refused while the agent restarts.
 func TestSiteOutlivesItsAgent(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Combined: true})
 	host := c.Servers()[0]
 	must(t, c.API.Create(within(t, bound), networkingv1.SchemeGroupVersion.WithResource("ingresses"),

@@ -29,6 +29,7 @@ const (
 
 // TestStarvedServers gives each server 5% of a core. Each second it sends one write, and asks all servers who leads.
 func TestStarvedServers(t *testing.T) {
+	alone(t)
 	if os.Getenv(starvedEnv) == "" {
 		t.Skip("set " + starvedEnv + "=10m to run it")
 	}

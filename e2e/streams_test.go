@@ -14,6 +14,7 @@ import (
 
 // TestStreams runs small what make bench's scale runs large: all bytes arrive, however many streams there are.
 func TestStreams(t *testing.T) {
+	alone(t)
 	load, err := streams.New(sharedCluster(t))
 	must(t, err)
 	ctx := within(t, 3*bound)
@@ -35,6 +36,7 @@ func TestStreams(t *testing.T) {
 // TestStreamsEndWithTheirHosts kills the agent and then the server that streams go through: clients learn it, at once if a
 // process has ended, and soon if its machine has lost its power.
 func TestStreamsEndWithTheirHosts(t *testing.T) {
+	sideBySide(t, medium)
 	c := ownCluster(t, usual)
 	load, err := streams.New(c)
 	must(t, err)

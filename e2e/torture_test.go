@@ -19,11 +19,13 @@ const (
 
 // TestTorture checks histories of clients on three servers while faults of all kinds strike.
 func TestTorture(t *testing.T) {
+	alone(t)
 	torture(t, trial.Options{Seed: tortureSeed, For: tortureTime})
 }
 
 // TestAllServersKilled ends all servers with kill -9, again and again, while clients write.
 func TestAllServersKilled(t *testing.T) {
+	alone(t)
 	torture(t, trial.Options{Seed: tortureSeed, Rounds: tortureRounds})
 }
 

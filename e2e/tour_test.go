@@ -19,6 +19,7 @@ import (
 // TestTour types the README's tour into a shell, in a folder that looks as make run leaves it. Like a person, it
 // repeats a command that came too early, for example during an election.
 func TestTour(t *testing.T) {
+	sideBySide(t, medium)
 	dir, name := t.TempDir(), newName()
 	bin := filepath.Join(dir, "bin")
 	must(t, os.Mkdir(bin, 0o700))
@@ -42,7 +43,7 @@ func TestTour(t *testing.T) {
 	outcome := []string{"kubectl wait deployment/whoami --for=jsonpath={.status.availableReplicas}=4"}
 	for _, command := range slices.Concat(makeRun, tourCommands(t), outcome) {
 		t.Log(command)
-		must(t, harness.Await(within(t, 3*bound), "the command succeeds", func(ctx context.Context) error {
+		must(t, harness.AwaitCommand(within(t, 3*bound), "the command succeeds", func(ctx context.Context) error {
 			_, err := typeCommand(ctx, dir, command)
 			return err
 		}))

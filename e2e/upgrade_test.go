@@ -28,6 +28,7 @@ const (
 
 // TestUpgrade replaces release v0.1.0 by this build, server by server and agent by agent, while clients write.
 func TestUpgrade(t *testing.T) {
+	sideBySide(t, long)
 	u := startReleased(t)
 	c := u.cluster
 	must(t, c.NewNamespace(within(t, bound), upgradeNamespace))

@@ -25,6 +25,7 @@ import (
 // TestUpgradeCommand takes three machines with server and agent, and a plain node, from release v0.2.0 to this build.
 // From there it takes them to a broken binary and to a good one. No container restarts.
 func TestUpgradeCommand(t *testing.T) {
+	sideBySide(t, long)
 	released := programs
 	released.Holt = releasedBinary(t, "../bin/holt-v0.2.0")
 	shared, err := os.ReadFile(released.Holt)

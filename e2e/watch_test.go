@@ -10,6 +10,7 @@ import (
 
 // TestWatch follows kubectl get -w while what it shows comes, changes and goes.
 func TestWatch(t *testing.T) {
+	alone(t)
 	c := sharedCluster(t)
 	const namespace = "watch"
 	must(t, c.NewNamespace(within(t, bound), namespace))

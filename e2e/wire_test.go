@@ -51,6 +51,7 @@ func call(t *testing.T, client *http.Client, method, url, body string) (int, met
 
 // TestWithoutACertificate asks as somebody whom the cluster does not know.
 func TestWithoutACertificate(t *testing.T) {
+	alone(t)
 	c := sharedCluster(t)
 	url := harness.URL(c.Servers()[1])
 	anonymous := caller(t, c)
@@ -93,6 +94,7 @@ func TestWithoutACertificate(t *testing.T) {
 
 // TestMalformedRequests sends what kubectl never would.
 func TestMalformedRequests(t *testing.T) {
+	alone(t)
 	c := sharedCluster(t)
 	id := c.Identity()
 	cert, err := tls.X509KeyPair(id.CertPEM, id.KeyPEM)

@@ -19,6 +19,7 @@ spec: {externalIPs: [203.0.113.7, 198.51.100.7], selector: {app: web}, ports: [{
 `
 
 func TestWireGuardAndExternalIPs(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2, IPFamily: localcluster.DualStack,
 		AgentFlags: map[string]string{"wireguard": "true", "allowed-external-ips": "203.0.113.0/24"}})
 	n := networkNode{c, c.Agents()[0]}

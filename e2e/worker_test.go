@@ -13,6 +13,7 @@ import (
 
 // TestLossOfAWorker takes the power of a node: its pods are replaced on the other and serve there.
 func TestLossOfAWorker(t *testing.T) {
+	sideBySide(t, short)
 	c := ownCluster(t, usual)
 	const namespace, selector, replicas = "worker", "app=whoami", 4
 	port := whoamiIn(t, c, namespace, replicas)

@@ -11,9 +11,14 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestOneHolderAndLittleARP(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for elections in real time: run make e2e")
+	}
+	testkit.RequireRoot(t)
 	for name, c := range map[string]struct{ prefix, trunk string }{
 		"IPv4 with suppression":                  {"192.0.2.0/24", "neigh_suppress on"},
 		"IPv6 with suppression and no broadcast": {"2001:db8::/64", "neigh_suppress on bcast_flood off mcast_flood off"},

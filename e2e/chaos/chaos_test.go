@@ -54,11 +54,18 @@ func TestAnUnknownKindIsRefused(t *testing.T) {
 	}
 }
 
+// TestShortRun is make chaos for one minute, with a schedule that is always the same.
+func TestShortRun(t *testing.T) {
+	harness.RequirePrograms(t)
+	s, err := parse([]string{"-for", "1m", "-seed", "7", "-out", "../../bin/chaos"})
+	must(t, err)
+	must(t, chaos(t.Context(), s))
+}
+
 // TestAKilledRunLeavesNothing kills a copy of itself that has a paused host with a disk.
 func TestAKilledRunLeavesNothing(t *testing.T) {
 	const victim = "HOLT_CHAOS_VICTIM"
-	programs, err := harness.FindPrograms()
-	must(t, err)
+	programs := harness.RequirePrograms(t)
 	if os.Getenv(victim) != "" {
 		p, err := newPlace(t.Context(), programs.Holt)
 		must(t, err)
@@ -74,7 +81,7 @@ func TestAKilledRunLeavesNothing(t *testing.T) {
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), victim+"=1")
-	_, err = cmd.StdinPipe()
+	_, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()
 	must(t, err)
