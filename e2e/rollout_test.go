@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 )
 
 // sentPerSecond is the rate of each of two loads, over new and over kept-alive connections. A busy machine sends less.
-// Below leastRate, requests have been stalled.
+// Below leastRate, requests have been stalled, unless the machine is too busy for any load.
 const sentPerSecond, leastRate = 500, 100
 
 // TestRollingUpdateLosesNoRequest updates and rolls back a Deployment while the machine sends through the node port of
@@ -30,7 +31,14 @@ func TestRollingUpdateLosesNoRequest(t *testing.T) {
 	urls := awaitNodePorts(t, c, port)
 	kubectl(t, c, "run", "load", "-n", namespace, "--image=holt.local/toolbox:1", "--",
 		"wget", "-n", "1000000", "-interval", "10ms", "http://whoami")
-	kubectl(t, c, "wait", "-n", namespace, "pod/load", "--for=condition=Ready", "--timeout=60s")
+	// A third load shows what the machine manages meanwhile. Its pod stays, and no proxy is in between.
+	kubectl(t, c, "run", "steady", "-n", namespace, "--image=holt.local/whoami:1",
+		fmt.Sprintf(`--overrides={"spec":{"hostNetwork":true,"nodeName":%q}}`, c.Agents()[0].Name))
+	kubectl(t, c, "wait", "-n", namespace, "pod/load", "pod/steady", "--for=condition=Ready", "--timeout=60s")
+	_, err := harness.AwaitAnswers(within(t, bound), nodeURL(c.Agents()[0], 8080), 1)
+	must(t, err)
+	stopSteady := sync.OnceValue(harness.StartLoad(sentPerSecond, nodeURL(c.Agents()[0], 8080)).Stop)
+	defer stopSteady()
 
 	reports := loseNoRequest(t, urls, func() {
 		kubectl(t, c, "set", "image", "-n", namespace, "deployment/whoami", "whoami=holt.local/whoami:2")
@@ -38,9 +46,11 @@ func TestRollingUpdateLosesNoRequest(t *testing.T) {
 		kubectl(t, c, "rollout", "undo", "-n", namespace, "deployment/whoami")
 		awaitRollout(t, c, namespace)
 	})
+	steady := stopSteady()
+	t.Log("the steady pod:", steady)
 	for _, report := range reports {
-		if report.Rate < leastRate {
-			t.Errorf("only %.0f requests were sent in a second, want %d", report.Rate, leastRate)
+		if report.Rate < leastRate && steady.Rate > 0.9*sentPerSecond {
+			t.Errorf("requests were stalled: %.0f were sent in a second, and %.0f to the steady pod", report.Rate, steady.Rate)
 		}
 		if report.Versions["1"] == 0 || report.Versions["2"] == 0 {
 			t.Errorf("not both versions have answered: %v", report.Versions)
