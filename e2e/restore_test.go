@@ -34,9 +34,7 @@ func TestLargeBackup(t *testing.T) {
 
 func TestBackupOfTheRelease(t *testing.T) {
 	sideBySide(t, short)
-	released, err := filepath.Abs(cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-v0.1.0"))
-	must(t, err)
-	restoreBothWays(t, released, 1, 0)
+	restoreBothWays(t, releasedBinary(t, "v0.1.0"), 1, 0)
 }
 
 // restoreBothWays lets the binary writer save a cluster. This build restores the backup into an empty folder, and into a

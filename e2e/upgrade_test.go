@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -82,10 +81,10 @@ type upgrade struct {
 	acked []string // guarded by mu
 }
 
-// startReleased starts a cluster of $HOLT_RELEASED, or of the binary that make released builds.
+// startReleased starts a cluster of release v0.1.0.
 func startReleased(t *testing.T) *upgrade {
 	u := &upgrade{t: t, link: filepath.Join(t.TempDir(), "holt")}
-	u.install(releasedBinary(t, cmp.Or(os.Getenv("HOLT_RELEASED"), "../bin/holt-v0.1.0")))
+	u.install(releasedBinary(t, "v0.1.0"))
 	p := programs
 	p.Holt = u.link
 	u.cluster = ownClusterOf(t, p, usual)
@@ -93,13 +92,18 @@ func startReleased(t *testing.T) *upgrade {
 	return u
 }
 
-// releasedBinary returns the absolute path of a binary that must exist.
-func releasedBinary(t *testing.T, file string) string {
+// releasedBinary returns the absolute path of a release's binary. If that is missing, it skips the test. With
+// $HOLT_TEST_RELEASES, which .ci/run sets, it fails the test instead.
+func releasedBinary(t *testing.T, release string) string {
 	t.Helper()
-	file, err := filepath.Abs(file)
+	file, err := filepath.Abs("../bin/holt-" + release)
 	must(t, err)
 	if _, err := os.Stat(file); err != nil {
-		t.Fatalf("%v; build it with: make released", err)
+		end := t.Skipf
+		if os.Getenv("HOLT_TEST_RELEASES") != "" {
+			end = t.Fatalf
+		}
+		end("this test needs release %s, which make released builds in a full clone: %v", release, err)
 	}
 	return file
 }

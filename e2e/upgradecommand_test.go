@@ -27,7 +27,7 @@ import (
 func TestUpgradeCommand(t *testing.T) {
 	sideBySide(t, long)
 	released := programs
-	released.Holt = releasedBinary(t, "../bin/holt-v0.2.0")
+	released.Holt = releasedBinary(t, "v0.2.0")
 	shared, err := os.ReadFile(released.Holt)
 	must(t, err)
 	old, err := os.ReadFile(programs.Holt)

@@ -5,8 +5,18 @@ TORTURE     ?= 10m
 KILLS       ?= 50
 
 # -count=1: the binary under test is not among the inputs that go's test cache knows of.
-e2e: build released images kubectl helm operator test-packages ## clusters of several hosts on this machine
-	go test -count=1 -timeout $(E2E_TIMEOUT) ./e2e/...
+# -p 2: the chaos run and the other packages take turns beside package e2e, whatever the number of cores.
+E2E = HOLT_TEST_ROOT=1 go test -count=1 -p 2 -timeout $(E2E_TIMEOUT)
+
+e2e: build available-releases images kubectl helm operator test-packages postgresql ## clusters of several hosts on this machine, and a short chaos run
+	$(E2E) ./e2e/...
+	@for release in $(RELEASED); do \
+		[ -x bin/holt-$$release ] || echo "Skipped the tests that run release $$release, such as the upgrade from it: $(NO_HISTORY)"; \
+	done
+
+e2e-long: build images kubectl test-packages ## the long forms of the tests of starved servers, power cuts, partitions and backups
+	HOLT_STARVED_FOR=10m HOLT_POWER_CUTS=50 HOLT_PARTITIONS=20 HOLT_BACKUP_MB=200 \
+		$(E2E) -parallel 1 -v -run '^Test(StarvedServers|PowerCut|OneWriter|LargeBackup)$$' ./e2e
 
 helm:
 	cd e2e/programs/helm && go build -ldflags '-s -w' -o $(CURDIR)/bin/helm helm.sh/helm/v4/cmd/helm
@@ -16,16 +26,21 @@ operator:
 
 # The releases that the upgrade tests start from, each built from the repository's history by its own Makefile.
 RELEASED := v0.1.0 v0.2.0
-COMMIT_v0.1.0 := c7fcd8f
-COMMIT_v0.2.0 := 5369ff2
+COMMIT_v0.1.0 := c7fcd8f70867c6a182e86e74b9de386f5f0f904d
+COMMIT_v0.2.0 := 5369ff2b4ac04e812ec42c84d927c05383694912
 OLDEST   := $(firstword $(RELEASED))
+
+# Without the check for .git, an archive would ask the repository in which it was unpacked.
+in-history = [ -e .git ] && git cat-file -e '$(COMMIT_$(1))^{commit}' 2>/dev/null
+NO_HISTORY := this source tree has no history to build it from. Use a full clone, or in a shallow clone run: git fetch --unshallow
 
 released: $(RELEASED:%=bin/holt-%) ## bin/holt-NAME for each release, built from the history
 
+available-releases:
+	@$(foreach release,$(RELEASED),if $(call in-history,$(release)); then $(MAKE) -s bin/holt-$(release); fi;)
+
 $(RELEASED:%=bin/holt-%): bin/holt-%:
-	@git cat-file -e '$(COMMIT_$*)^{commit}' 2>/dev/null || { \
-		echo 'make: the upgrade tests need release $*, which this checkout lacks; use a full clone, or run: git fetch --unshallow' >&2; \
-		exit 1; }
+	@$(call in-history,$*) || { echo 'make: release $* is missing, and $(NO_HISTORY)' >&2; exit 1; }
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
 	git archive $(COMMIT_$*) | tar -x -C "$$source"; \
 	$(MAKE) -C "$$source" build VERSION=$*; \
@@ -56,5 +71,5 @@ postgresql-packages:
 chaos: build images kubectl test-packages postgresql ## PostgreSQL, a site and Jobs under faults, FOR=10m; SEED=N repeats a schedule
 	go run ./e2e/chaos $(if $(FOR),-for $(FOR)) $(if $(SEED),-seed $(SEED)) $(if $(ONLY),-only '$(ONLY)')
 
-chaos-short:
-	$(MAKE) chaos FOR=1m SEED=7 ONLY=
+chaos-short: build images kubectl test-packages postgresql ## only the short chaos run of make e2e
+	$(E2E) -v -run '^TestShortRun$$' ./e2e/chaos
