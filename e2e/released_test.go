@@ -17,6 +17,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 )
 
 // TestReleasedInterfaceStays asks a cluster for every route, resource and metric in testdata/released. Additions are
@@ -24,8 +25,10 @@ import (
 func TestReleasedInterfaceStays(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1})
-	kubectl(t, c, "run", "p", "--image=holt.local/whoami:1")
+	kubectl(t, c, "run", "p", "--image=holt.local/whoami:1", "--override-type=strategic",
+		`--overrides={"spec":{"containers":[{"name":"p","readinessProbe":{"tcpSocket":{"port":8080},"periodSeconds":1}}]}}`)
 	kubectl(t, c, "wait", "pod/p", "--for=condition=Ready", "--timeout=90s")
+	makeTraffic(t, c)
 
 	tls, err := c.Identity().ClientTLS()
 	must(t, err)
@@ -62,6 +65,20 @@ func TestReleasedInterfaceStays(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// makeTraffic makes the metrics of Services and sites appear.
+func makeTraffic(t *testing.T, c *harness.Cluster) {
+	agent, port := c.Agents()[0], whoamiIn(t, c, "traffic", 1)
+	_, err := harness.AwaitAnswers(within(t, bound), nodeURL(agent, port), 1)
+	must(t, err)
+	certificate := ingresstest.Certificate(t, "site", "site.example")
+	certificate.Namespace = "traffic"
+	must(t, c.API.Create(within(t, bound), secretsResource, certificate))
+	kubectl(t, c, "create", "ingress", "-n", "traffic", "site", "--rule=site.example/*=whoami:80,tls=site")
+	must(t, harness.Await(within(t, bound), "the site answers", func(ctx context.Context) error {
+		return newSiteClient(agent.Address).once(ctx, "site.example", "site.example")
+	}))
 }
 
 // eachReleased waits until check accepts the words of each line of a file. A new pod's metrics take some seconds.
