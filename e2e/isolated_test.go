@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/moby/sys/mountinfo"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -35,16 +34,6 @@ func runIsolated(t *testing.T) {
 func isolate() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return err
-	}
-	// Copies of the mounts of other clusters would keep their disks in use.
-	mounts, err := mountinfo.GetMounts(mountinfo.FSTypeFilter("ext4", "overlay"))
-	if err != nil {
-		return err
-	}
-	for _, m := range mounts {
-		if strings.Contains(m.Mountpoint, "/hosts/") {
-			_ = unix.Unmount(m.Mountpoint, unix.MNT_DETACH) // it may have gone with its parent
-		}
 	}
 	if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil {
 		return err

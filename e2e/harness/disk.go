@@ -101,10 +101,15 @@ func (d *Disk) Mount(ctx context.Context) error {
 	return d.Empty()
 }
 
-// MountReadOnly mounts the disk anew, so that nothing can be written. The server must not run.
+// MountReadOnly follows TurnReadOnly. It mounts the disk anew, so that nothing can be written. The server must not run.
 // The loop device stays writable: the kernel frees it late, and mount would silently reuse a read-only one.
 func (d *Disk) MountReadOnly(ctx context.Context) error {
-	return errors.Join(d.unmount(ctx), d.mount(ctx), command(ctx, "mount", "-o", "remount,ro", d.data))
+	// Any mount namespace that was made meanwhile keeps the old file system alive, and mount would reuse it. So this mounts a copy.
+	next := d.image + ".next"
+	if err := errors.Join(command(ctx, "umount", d.data), command(ctx, "cp", "--sparse=always", d.image, next)); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(next, d.image), d.mount(ctx), command(ctx, "mount", "-o", "remount,ro", d.data))
 }
 
 // MountWritable undoes MountReadOnly.
@@ -115,21 +120,6 @@ func (d *Disk) MountWritable(ctx context.Context) error {
 // The commits that ext4 makes by itself, every 5 s, would hide that somebody did not ask for one.
 func (d *Disk) mount(ctx context.Context) error {
 	return command(ctx, "mount", "-o", "loop,commit=300", d.image, d.data)
-}
-
-// unmount waits for the loop device, since a mount would reuse the old file system. Any container that starts on this
-// machine holds a copy of all mounts for a moment.
-func (d *Disk) unmount(ctx context.Context) error {
-	if err := command(ctx, "umount", d.data); err != nil {
-		return err
-	}
-	return Await(ctx, "the loop device is free", func(ctx context.Context) error {
-		devices, err := exec.CommandContext(ctx, "losetup", "--associated", d.image).Output()
-		if len(devices) > 0 {
-			return errors.New(string(devices))
-		}
-		return err
-	})
 }
 
 func (d *Disk) mounted() (bool, error) {
