@@ -27,7 +27,7 @@ func TestReleasedCommandsStay(t *testing.T) {
 		if !hasFlag {
 			continue
 		}
-		words := append(strings.Fields(flag), "")
+		words := append(strings.Fields(flag), "", "") // a flag for an address has no type name
 		name, kind, shorthand := words[0], words[1], words[2]
 		if f := cmd.Flag(name); f == nil || f.Value.Type() != kind || shorthand != "" && f.Shorthand != shorthand {
 			t.Errorf("holt %s --%s is gone or has changed", command, flag)
@@ -47,7 +47,7 @@ func TestReleasedCommandsStay(t *testing.T) {
 
 // tryConfigKey has a command read a file with one key. A bad log level ends the command before it starts anything.
 func tryConfigKey(t *testing.T, command, key, kind string) error {
-	value, ok := map[string]string{"duration": "1s", "stringSlice": "[a, b]", "stringToString": "a=b"}[kind]
+	value, ok := map[string]string{"duration": "1s", "stringSlice": "[a, b]", "stringToString": "a=b", "": "192.0.2.1"}[kind]
 	if !ok {
 		value = "1"
 	}
