@@ -47,6 +47,10 @@ $(RELEASED:%=bin/holt-%): bin/holt-%:
 	install -D "$$source/bin/holt" $@.new; \
 	mv $@.new $@
 
+# Add a new release to RELEASED first, and commit the archive.
+release-data: build images kubectl test-packages bin/holt-$(lastword $(RELEASED)) ## record the data that the newest release writes, for the tests of formats
+	go run ./e2e/formats bin/holt-$(lastword $(RELEASED)) internal/testkit/releasedata/$(lastword $(RELEASED)).zip
+
 # SEED=N repeats a schedule of faults.
 TORTURE_FLAGS = $(if $(SEED),-seed $(SEED))
 

@@ -1,0 +1,13 @@
+// Package releasedata holds the files that the binary of each release has written. Tests open them with this build, so
+// they show without the repository's history that stored data stays readable.
+//
+// make release-data writes one archive for a release; e2e/formats is that program. An archive never changes afterwards.
+// Its keys belong to clusters that existed only for the recording.
+//
+//	server/                     the data folder of a killed server: a Raft snapshot, and a log that goes beyond it
+//	backup.holt, keys.json      the same state by holt snapshot save, and the output of holt keys export
+//	token                       an administrator's bearer token, which does not expire as the certificates do
+//	objects.json                all objects that the server served, by the path of their list and their name
+//	agent/                      an agent's records of pods, images and addresses, without the files of the layers
+//	pods.json, images.json      the agent's pods as the API served them, and its images as its socket listed them
+package releasedata
