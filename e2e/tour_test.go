@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 )
 
-// TestTour types the README's tour into a shell, in a folder that looks as make run leaves it. Like a person, it
+// TestTour types the tour of docs/start/local.md into a shell, in a folder that looks as make run leaves it. Like a person, it
 // repeats a command that came too early, for example during an election.
 func TestTour(t *testing.T) {
 	sideBySide(t, medium)
@@ -68,16 +68,16 @@ func typeCommand(ctx context.Context, dir, command string) (string, error) {
 
 func tourCommands(t *testing.T) []string {
 	t.Helper()
-	readme, err := os.ReadFile("../README.md")
+	page, err := os.ReadFile("../docs/start/local.md")
 	must(t, err)
-	_, tour, _ := strings.Cut(string(readme), "\n## A tour\n")
+	_, tour, _ := strings.Cut(string(page), "\n## A tour\n")
 	tour, _, _ = strings.Cut(tour, "\n## ")
 	var commands []string
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(tour, -1) {
 		commands = append(commands, strings.FieldsFunc(block[1], func(r rune) bool { return r == '\n' })...)
 	}
 	if len(commands) == 0 {
-		t.Fatal(`README.md has no commands under the heading "A tour"`)
+		t.Fatal(`docs/start/local.md has no commands under the heading "A tour"`)
 	}
 	return commands
 }
