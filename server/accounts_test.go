@@ -60,7 +60,6 @@ func bearing(t *testing.T, c server.Config, token, method, path string) (int, []
 }
 
 func TestTokensAreGoodOnAllServers(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	first := config(t, "s1")
 	run(t, first)

@@ -97,7 +97,6 @@ func keepNote(t *testing.T, c server.Config) {
 }
 
 func TestSoleServerMoves(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	c := config(t, "s1")
 	stop := run(t, c)
@@ -146,7 +145,6 @@ func TestStateWithoutACertificateBeginsNoNewCluster(t *testing.T) {
 }
 
 func TestServersMove(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	s1 := config(t, "s1")
 	stop1 := run(t, s1)

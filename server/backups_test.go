@@ -105,7 +105,6 @@ func countersThere(t *testing.T, c server.Config) int {
 }
 
 func TestSaveWhileWriting(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	all, _ := three(t)
 	ordered := leaders(t, all)
@@ -169,7 +168,6 @@ func opened(t *testing.T, path string, ring encryption.Ring) *fsm.Store {
 }
 
 func TestRestore(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	all, _ := three(t)
 	ordered := leaders(t, all)
@@ -270,7 +268,6 @@ func watched(ctx context.Context, cl *client.Client, revision uint64) string {
 
 // Whenever the leader stops during a restore, the cluster afterwards has the old state or the new state.
 func TestLeaderLostDuringARestore(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	all, stops := three(t)
 	stop := counters(t, all[0])

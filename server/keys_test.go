@@ -123,7 +123,6 @@ func holders(t *testing.T, c server.Config, text string) (found []string) {
 }
 
 func TestKeysRotate(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	all, stops := three(t)
 	cl, ctx := api(t, all[2]), t.Context() // a follower passes on what the leader has to do

@@ -45,7 +45,6 @@ func documentedLogin(t *testing.T, issuer *oidctest.Issuer) string {
 }
 
 func TestLoginByOIDC(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	issuer := oidctest.Start(t)
 	first, second := config(t, "s1"), config(t, "s2")

@@ -84,7 +84,6 @@ func members(t *testing.T, c *client.Client) map[string]membership.MemberStatus 
 }
 
 func TestServersComeAndGo(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	first := config(t, "s1")
 	first.HeartbeatTimeout, first.ElectionTimeout = 2*time.Second, 2*time.Second // a busy machine must not cause an election
@@ -166,7 +165,6 @@ func TestLastServerStays(t *testing.T) {
 }
 
 func TestRecover(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	first := config(t, "s1")
 	stops := []func(){run(t, first)}

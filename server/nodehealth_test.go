@@ -13,7 +13,6 @@ import (
 
 // The node's agent has no gossip, and talks to a follower only.
 func TestTheLeaderAsksWhetherAnyServerHearsANode(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	first := config(t, "s1")
 	first.HeartbeatTimeout, first.ElectionTimeout = 2*time.Second, 2*time.Second // a busy machine must not cause an election

@@ -95,7 +95,6 @@ func TestAPlanCallsWebhooksAsADryRunAndWritesNothing(t *testing.T) {
 }
 
 func TestAPlanIsBounded(t *testing.T) {
-	slow(t)
 	c := config(t, "s1")
 	run(t, c)
 	r, err := awaitPlan(t, api(t, c), newWorkload(1e9, strings.Repeat("x", 200<<10)))

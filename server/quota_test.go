@@ -90,7 +90,6 @@ func shown(t *testing.T, cl *client.Client, want map[corev1.ResourceName]string)
 }
 
 func TestQuotaIsExactOnAllServers(t *testing.T) {
-	slow(t)
 	all, _ := three(t)
 	cl := api(t, all[1])
 	if err := cl.Create(t.Context(), quotas, limit("requests.cpu", "5", "default")); err != nil {
@@ -103,7 +102,6 @@ func TestQuotaIsExactOnAllServers(t *testing.T) {
 }
 
 func TestQuotaIsExactWhenTheLeaderGoes(t *testing.T) {
-	slow(t)
 	all, stops := three(t)
 	byName := map[string]func(){}
 	for i, c := range all {

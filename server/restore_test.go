@@ -19,6 +19,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
@@ -45,7 +46,6 @@ func saved(t *testing.T, cl *client.Client) ([]byte, backup.Header) {
 }
 
 func TestRestoreIntoAnEmptyFolder(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	first := config(t, "s1")
 	stopFirst := run(t, first)
@@ -106,7 +106,7 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 }
 
 func TestALargeRestoreIsInterrupted(t *testing.T) {
-	slow(t)
+	testkit.WithoutRace(t)
 	all, stops := three(t)
 	ordered := leaders(t, all)
 	cl := api(t, ordered[1])
@@ -161,7 +161,6 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 }
 
 func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	local, uploading := config(t, "s1"), config(t, "s1")
 	uploading.SnapshotInterval, uploading.SnapshotKeep = time.Hour, 1

@@ -15,7 +15,6 @@ import (
 )
 
 func TestScheduledBackupsToS3(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	store, c := s3test.New(t), config(t, "s1")
 	c.SnapshotInterval, c.SnapshotKeep, c.SnapshotS3, c.SnapshotS3Keep, c.S3 = time.Second, 100, "s3://bucket/prod/", 3, store.Config

@@ -23,6 +23,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
 )
 
@@ -33,17 +34,10 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction(library+"pushPullTrigger"), goleak.IgnoreAnyFunction(library+"triggerFunc"))
 }
 
-// slow skips a test under -short. It marks the tests that may take more than five seconds.
-func slow(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("takes more than five seconds")
-	}
-}
-
 // config describes a server on a loopback address of its own.
 func config(t *testing.T, name string) server.Config {
 	t.Helper()
+	testkit.Slow(t)
 	id := uuid.New()
 	bind := netip.AddrFrom4([4]byte{127, 100 + id[0]%100, id[1], 1 + id[2]%250})
 	return server.Config{
@@ -268,7 +262,6 @@ func TestBootstrapIsCompletedAfterACrash(t *testing.T) {
 }
 
 func TestThreeServers(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	first := config(t, "s1")
 	stops := []func(){run(t, first)}

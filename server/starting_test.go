@@ -17,7 +17,6 @@ import (
 
 // A server that starts without a majority cannot learn what is committed, so it stays as far as a server in its replay.
 func TestAServerThatHasNotCaughtUpServesOnlyDiagnosis(t *testing.T) {
-	slow(t)
 	t.Parallel()
 	first, second := config(t, "s1"), config(t, "s2")
 	stopFirst := run(t, first)
