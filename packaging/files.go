@@ -6,6 +6,9 @@ var (
 	// Unit is holt@.service.
 	//go:embed systemd/holt@.service
 	Unit string
+	// AgentOrder starts holt@agent after holt@server, and stops it first.
+	//go:embed systemd/holt@agent.service.d/order.conf
+	AgentOrder string
 	// Logind gives pods time at a shutdown.
 	//go:embed logind/holt.conf
 	Logind string

@@ -93,6 +93,7 @@ func (i *Installer) programFiles() (string, []file, error) {
 	return localProgram, []file{
 		{path: localProgram, content: content, mode: 0o755},
 		{path: localUnit, content: []byte(packaging.Unit), mode: 0o644, keepOld: true},
+		{path: "/etc/systemd/system/holt@agent.service.d/order.conf", content: []byte(packaging.AgentOrder), mode: 0o644, keepOld: true},
 		{path: "/etc/systemd/logind.conf.d/holt.conf", content: []byte(packaging.Logind), mode: 0o644, keepOld: true},
 		{path: "/etc/systemd/networkd.conf.d/holt.conf", content: []byte(packaging.Networkd), mode: 0o644, keepOld: true},
 	}, err

@@ -61,11 +61,12 @@ func (r *release) write() error {
 		return err
 	}
 	err = all.read(map[string]string{
-		"holt":                              filepath.Join(r.programs, "holt"),
-		"install.sh":                        "packaging/install.sh",
-		"systemd/system/holt@.service":      "packaging/systemd/holt@.service",
-		"systemd/logind.conf.d/holt.conf":   "packaging/logind/holt.conf",
-		"systemd/networkd.conf.d/holt.conf": "packaging/networkd/holt.conf",
+		"holt":                         filepath.Join(r.programs, "holt"),
+		"install.sh":                   "packaging/install.sh",
+		"systemd/system/holt@.service": "packaging/systemd/holt@.service",
+		"systemd/system/holt@agent.service.d/order.conf": "packaging/systemd/holt@agent.service.d/order.conf",
+		"systemd/logind.conf.d/holt.conf":                "packaging/logind/holt.conf",
+		"systemd/networkd.conf.d/holt.conf":              "packaging/networkd/holt.conf",
 	})
 	if err != nil {
 		return err

@@ -69,7 +69,9 @@ func (r *release) writePackages(all tree) error {
 // contents writes the files into the folder stage, because nfpm reads them from the disk.
 func (r *release) contents(all tree, stage string) (files.Contents, error) {
 	var out files.Contents
-	for _, dir := range []string{documentsIn, "/usr/lib/systemd/logind.conf.d", "/usr/lib/systemd/networkd.conf.d"} {
+	for _, dir := range []string{
+		documentsIn, "/usr/lib/systemd/logind.conf.d", "/usr/lib/systemd/networkd.conf.d", "/usr/lib/systemd/system/holt@agent.service.d",
+	} {
 		out = append(out, &files.Content{Destination: dir, Type: files.TypeDir, FileInfo: &files.ContentFileInfo{Mode: 0o755, MTime: r.date}})
 	}
 	for i, name := range slices.Sorted(maps.Keys(all)) {
