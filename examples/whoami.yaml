@@ -32,6 +32,12 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
+        readinessProbe:
+          httpGet:
+            path: /healthz
+            port: http
+          periodSeconds: 1
+          timeoutSeconds: 5
         resources:
           requests:
             cpu: 10m
