@@ -14,6 +14,11 @@ vm-install: images kubectl vm-packages ## each way to install, upgrade and unins
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/goinstall.sh
 	e2e/vm/run.sh install
+	e2e/vm/run.sh quickstart
+
+vm-quickstart: images vm-packages ## the commands of the quickstart on a fresh machine; also part of vm-install
+	$(MAKE) dist ARCHES=amd64
+	e2e/vm/run.sh quickstart
 
 vm-upgrade: released images kubectl vm-packages ## three machines go from the oldest release to this build, under load
 	$(MAKE) dist ARCHES=amd64

@@ -6,25 +6,16 @@ root=$out/root
 echo "making a disk with Debian $release in $out; this takes some minutes, once"
 rm -rf --one-file-system "$out"
 mkdir -p "$out"
-mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
-unshare --mount mmdebstrap --quiet --variant=apt \
-	--include=systemd-sysv,udev,dbus,openssh-server,iproute2,nftables,procps,curl,rpm,linux-image-cloud-amd64 \
-	--setup-hook='mkdir -p "$1/etc/initramfs-tools/conf.d" "$1/usr/share/initramfs-tools/modules.d"
-		echo MODULES=list >"$1/etc/initramfs-tools/conf.d/small"
-		printf "%s\n" virtio_pci virtio_blk ext4 >"$1/usr/share/initramfs-tools/modules.d/disk"' \
-	"$release" "$root" "${mirror:?apt knows no Debian mirror: run apt-get update}"
+"$(dirname "$0")/debian.sh" "$release" "$root" nftables,rpm
 
 ssh-keygen -q -t ed25519 -N '' -C '' -f "$out/key"
 install -D -m 0600 "$out/key.pub" "$root/root/.ssh/authorized_keys"
 echo 'UsePAM no' >"$root/etc/ssh/sshd_config.d/quick.conf"
-rm -f "$root/etc/hostname"
-truncate -s 0 "$root/etc/resolv.conf" "$root/etc/machine-id"
 for n in 1 2 3; do
 	printf '%s\n' '[Match]' "MACAddress=52:54:00:00:00:0$n" '[Network]' "Address=10.0.0.1$n/24" Gateway=10.0.0.1 \
 		LinkLocalAddressing=no >"$root/etc/systemd/network/machine-$n.network"
 done
 chroot "$root" systemctl --quiet enable systemd-networkd
-chroot "$root" systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer
 mv "$root"/boot/vmlinuz-* "$out/kernel"
 mv "$root"/boot/initrd.img-* "$out/initrd"
 mkfs.ext4 -q -d "$root" "$out/disk.new" 8G

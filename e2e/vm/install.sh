@@ -1,6 +1,9 @@
+# shellcheck shell=bash
 # One machine gets Holt in each of the ways of docs/operate/install.md. After each way, holt reset has to restore the machine.
 
-steps=(archive kubectl repeat sockets broken_upgrade upgrade reset deb rpm go_install reset join)
+: "${work:?}" "${here:?}" "${dist_holt:?}" # from run.sh
+
+default_steps() { echo archive kubectl repeat sockets broken_upgrade upgrade reset deb rpm go_install reset join; }
 
 # The files wait in /srv, as after a download.
 step_install() {
@@ -19,7 +22,7 @@ installs() {
 	for command; do on 1 "cd /srv; $command"; done
 	fetch_kubeconfig
 	eventually node_is_ready 1
-	echo "     $step: a ready node after $# commands and $((SECONDS - start)) s" >&3
+	echo "     ${step:?}: a ready node after $# commands and $((SECONDS - start)) s" >&3
 	run_example
 }
 

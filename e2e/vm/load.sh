@@ -1,4 +1,7 @@
+# shellcheck shell=bash
 # Requests that go on during a step.
+
+: "${work:?}" # from run.sh
 
 # start_load COMMAND... repeats a command in the background.
 start_load() {

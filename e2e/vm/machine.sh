@@ -1,10 +1,9 @@
+# shellcheck shell=bash
 # What the steps do with machines. Machine N has the address 10.0.0.1N; this script is at 10.0.0.1.
 
-declare -A qemu # process IDs by machine
-exec 3>&1       # a step's own output goes to its log
+: "${work:?}" "${image:?}" "${quick_kernel:?}" # from run.sh and steps.sh
 
-# Kernel options that spare the emulator work. With random addresses it translates each library anew for each process.
-quick='norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests systemd.ssh_auto=no systemd.mask=serial-getty@ttyS0.service'
+declare -A qemu # process IDs by machine
 
 make_network() {
 	ip link set lo up
@@ -21,7 +20,7 @@ power_on() {
 	[ -e "$work/disk$1" ] || cp --sparse=always "$image/disk" "$work/disk$1"
 	qemu-system-x86_64 -nodefaults -display none -accel "${ACCEL:-tcg}" -cpu Westmere -m 2560 \
 		-kernel "$image/kernel" -initrd "$image/initrd" -serial "file:$work/console$1.log" \
-		-append "root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 $quick systemd.hostname=machine-$1" \
+		-append "root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 $quick_kernel systemd.hostname=machine-$1" \
 		-drive "file=$work/disk$1,format=raw,if=virtio,cache=unsafe" -device virtio-rng-pci \
 		-nic "tap,ifname=cable$1,script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:00:00:0$1" </dev/null &
 	qemu[$1]=$!
@@ -37,23 +36,6 @@ on() {
 	timeout 600 ssh -F none -i "$image/key" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR \
 		-o BatchMode=yes -o ConnectTimeout=20 -o ServerAliveInterval=20 "root@10.0.0.1$1" "set -e; $2"
 }
-
-# eventually COMMAND... repeats a command until it succeeds, for five minutes at most.
-eventually() {
-	local end=$((SECONDS + 300))
-	until "$@"; do
-		((SECONDS < end)) || { echo "never succeeded: $*"; return 1; }
-		sleep 2
-	done
-}
-
-# prints REGEXP COMMAND... succeeds if the command does, and its output matches.
-prints() {
-	local out
-	out=$("${@:2}") && [[ $out =~ $1 ]] || { echo "${*:2} printed \"$out\", want $1"; return 1; }
-}
-
-dist_holt=bin/dist-work/amd64/holt
 
 # copy_archive N puts the unpacked archive and the example's image into /srv.
 copy_archive() {
@@ -95,7 +77,7 @@ booted_since() {
 ask() { curl -fsS --max-time "${patience:-20}" "http://10.0.0.1$1:30080/"; }
 
 # all_answer N succeeds if the example's three pods answer through a machine.
-all_answer() { [ "$(for _ in {1..15}; do ask "$1" || break; done | grep -oE 'whoami-[a-z0-9-]+' | sort -u | wc -l)" = 3 ]; }
+all_answer() { pods_answer 3 ask "$1"; }
 
 step_example() {
 	kubectl apply -f examples/
@@ -106,5 +88,5 @@ step_example() {
 finish() {
 	for n in "${!qemu[@]}"; do on "$n" 'journalctl --no-pager -o short-precise' >"$work/journal$n.log" 2>&1 || true; done
 	rm -f "$work"/{disk?,next,broken}
-	[ "$1" = 0 ] || { echo "FAIL ${step:-}; the logs are in bin/vm" && tail -n 20 "$work/${step:-}.log"; } >&3
+	[ "$1" = 0 ] || report_failure "$work"
 }

@@ -1,6 +1,9 @@
+# shellcheck shell=bash disable=SC2016 # the machine's shell expands the quoted commands
 # One machine that is server and agent both, with swap.
 
-steps=(example limits oom agent_restart network firewall reboot local_cluster)
+: "${release:?}" # from run.sh
+
+default_steps() { echo example limits oom agent_restart network firewall reboot local_cluster; }
 
 # The files are installed by hand, without networkd's drop-in.
 step_install() {

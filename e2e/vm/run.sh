@@ -5,6 +5,7 @@
 #   run.sh 3 [STEP...]   three machines that are server and agent both: the steps of three.sh
 #   run.sh install [STEP...]   one machine, and the packages of make dist: the steps of install.sh
 #   run.sh upgrade [STEP...]   three machines with the last release: the steps of upgrade.sh
+#   run.sh quickstart   one machine, and the commands of docs/start/quickstart.md
 #
 # The machines live in network and PID namespaces of this script. They reach nothing else, and end when it ends.
 set -euo pipefail
@@ -13,11 +14,11 @@ cd "$here/../.."
 case ${1:-} in
 1) scenario=one ;;
 3) scenario=three ;;
-install | upgrade) scenario=$1 ;;
+install | upgrade | quickstart) scenario=$1 ;;
 *) echo 'make vm: MACHINES is 1 or 3' >&2; exit 2 ;;
 esac
 release=${DEBIAN:-trixie}
-image=${XDG_CACHE_HOME:-$HOME/.cache}/holt/vm-$release-$(sha256sum <"$here/image.sh" | cut -c-8)
+image=${XDG_CACHE_HOME:-$HOME/.cache}/holt/vm-$release-$(cat "$here"/{debian,image}.sh | sha256sum | cut -c-8)
 
 if [ $$ != 1 ]; then
 	[ -s "$image/disk" ] || "$here/image.sh" "$release" "$image"
@@ -25,18 +26,18 @@ if [ $$ != 1 ]; then
 fi
 shift
 
+# shellcheck disable=SC2034 # the scenarios use it
+dist_holt=bin/dist-work/amd64/holt
 work=$PWD/bin/vm
 rm -rf "$work"
 mkdir -p "$work"
 export KUBECONFIG=$work/kubeconfig KUBECACHEDIR=$work/cache PATH=$PWD/bin:$PATH no_proxy='*' NO_PROXY='*'
-source "$here/machine.sh"
-source "$here/load.sh"
-source "$here/$scenario.sh"
+for part in steps machine load "$scenario"; do
+	# shellcheck source=/dev/null # each part is checked by itself
+	source "$here/$part.sh"
+done
 trap 'exit 130' INT TERM
 trap 'finish $?' EXIT
 make_network
-for step in install "${@:-${steps[@]}}"; do
-	began=$SECONDS
-	"step_$step" >"$work/$step.log" 2>&1
-	echo "ok   $step ($((SECONDS - began)) s)"
-done
+read -ra steps <<<"${*:-$(default_steps)}"
+run_steps "$work" install "${steps[@]}"

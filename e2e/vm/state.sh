@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Prints what holt reset has to restore. It runs in the machine. Logs and the records of dpkg and systemd are left out.
 find /etc /usr/bin /usr/local /usr/lib/systemd /usr/share/doc /var /root /tmp -xdev \
 	\( -path /var/log -o -path /var/backups -o -path /var/lib/dpkg -o -path /var/lib/systemd -o -name 'systemd-private-*' \) -prune \

@@ -1,6 +1,7 @@
+# shellcheck shell=bash
 # Three machines that are server and agent both. kubectl uses their virtual IP.
 
-steps=(example power_cut reboots)
+default_steps() { echo example power_cut reboots; }
 
 # The commands are those of the README.
 step_install() {

@@ -1,6 +1,9 @@
+# shellcheck shell=bash
 # Three machines go from release v0.1.0 to this build by install.sh, under load.
 
-steps=(by_script)
+: "${work:?}" "${dist_holt:?}" # from run.sh
+
+default_steps() { echo by_script; }
 
 # The release is installed by hand, as its README says. Its server and agent need an address each.
 step_install() {
