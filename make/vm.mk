@@ -24,11 +24,21 @@ vm-upgrade: released images kubectl vm-packages ## three machines go from the ol
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/run.sh upgrade
 
-vagrant-validate: ## check the Vagrantfile
-	@if ! command -v vagrant >/dev/null; then \
-		echo 'vagrant is not installed here (Debian: apt-get install vagrant vagrant-libvirt); nothing checked'; \
-	elif vagrant plugin list --local 2>/dev/null | grep -q libvirt || command -v VBoxManage >/dev/null; then \
-		vagrant validate; \
-	else \
-		vagrant validate --ignore-provider; \
-	fi
+VAGRANT_BOX := bin/debian.box
+
+vagrant-packages:
+	$(call install,vagrant vagrant-libvirt)
+
+vagrant-validate: vagrant-packages ## check the Vagrantfile, without a machine
+	vagrant validate --ignore-provider
+
+vagrant-box: vagrant-packages ## bin/debian.box, a box for libvirt from the packages of DEBIAN=bookworm; needs root
+	$(call install,mmdebstrap fdisk e2fsprogs qemu-utils)
+	packaging/vagrant/box.sh $(or $(DEBIAN),bookworm) $(VAGRANT_BOX)
+
+$(VAGRANT_BOX): packaging/vagrant/box.sh e2e/vm/debian.sh
+	$(MAKE) vagrant-box
+
+vagrant-test: build images kubectl test-packages vagrant-packages $(VAGRANT_BOX) ## the Vagrantfile with libvirt, with or without KVM; needs root
+	$(call install,libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients qemu-system-x86 qemu-utils dnsmasq-base openssh-client)
+	e2e/vm/vagrant.sh $(VAGRANT_BOX)
