@@ -25,7 +25,7 @@ virtual_ip=192.168.56.10
 # on MACHINE COMMAND runs a shell command as the user vagrant. ssh starts much faster than `vagrant ssh`.
 on() { timeout 600 ssh -n -F "$scratch/ssh-config" "$1" "set -e; $2"; }
 
-ask() { curl -fsS --max-time 20 "http://$virtual_ip:30080/"; }
+ask() { curl -fsS --max-time 20 "http://$virtual_ip/"; }
 
 no_machines() { prints '^$' virsh list --all --name; }
 

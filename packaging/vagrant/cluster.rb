@@ -79,7 +79,7 @@ module Holt
       <<~TEXT
         Ask the example, use kubectl in a machine, or use it on this host:
 
-          curl http://#{VIRTUAL_IP}:30080/
+          curl http://#{VIRTUAL_IP}/
           vagrant ssh -c 'kubectl get nodes'
           export KUBECONFIG=#{kubeconfig}
       TEXT

@@ -106,9 +106,12 @@ module Holt
       read(member.role == "server" ? machine : other_server, "cat #{ADMIN_KUBECONFIG}")
     end
 
+    # Node ports are open only at a node's own address. The Ingress serves the example at the virtual IP too.
     def start_example
       say "Starting the example"
-      run "kubectl apply -f examples/ && kubectl rollout status deployment/whoami --timeout=10m"
+      run "kubectl apply -f examples/"
+      run "kubectl create ingress whoami --rule '/*=whoami:80' || kubectl get ingress whoami"
+      run "kubectl rollout status deployment/whoami --timeout=10m"
       File.delete(example_mark)
     end
 
