@@ -1,32 +1,41 @@
 # Benchmarks, and the figures in the pages.
 
-BENCH       ?=
+# Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
+TABLES ?= cluster peers-single peers-triple proxy web dns images peers-custom peers-hollow
+BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
 peers:
-	cd e2e/programs/peers && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(CURDIR)/bin/peers/ ./apiserver ./etcd ./scheduler ./controllermanager
-
-# runc is what pods are compared with.
-bench: build released images kubectl ## pods, failover, footprint, the proxy, sites and DNS
-	$(call install,runc)
-	go run ./e2e/bench
-	go run ./e2e/bench -runs 9 -against bin/holt-$(lastword $(RELEASED))
-	go run ./e2e/bench/footprint bin/holt-$(OLDEST)
-	$(call install,haproxy nftables)
-	go run ./e2e/bench/proxy
-	$(call install,haproxy nginx nghttp2-client)
-	go run ./e2e/bench/web
-	$(MAKE) bench-dns
+	cd e2e/programs/peers && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(CURDIR)/bin/peers/ \
+		./apiserver ./etcd ./scheduler ./controllermanager
 
 coredns:
 	nice -n 5 go -C e2e/programs/coredns build -ldflags '-s -w' -o $(CURDIR)/bin/coredns ./kubernetes
 
-bench-dns: build images kubectl coredns
-	$(call install,dnsperf)
-	go run ./e2e/bench/dns
+# Debian's runc and containerd would replace Docker's, so they are installed only if the programs are missing.
+PEERS_cluster = $(if $(shell command -v runc),,runc)
+PEERS_images  = $(if $(shell command -v ctr),,containerd)
+PEERS_proxy   = haproxy nftables
+PEERS_web     = haproxy nginx nghttp2-client
+PEERS_dns     = dnsperf
 
-bench-peers: build peers ## the same work for Holt and for kube-apiserver with etcd
-	go run ./e2e/bench/peers $(BENCH)
+# Everything is built first, so that no compiler runs between the measurements.
+bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns)
+	$(call install,$(sort $(foreach table,$(TABLES),$(PEERS_$(table)))))
+	go build -ldflags '-s -w' -o bin/bench/ ./e2e/bench/...
+
+# dd drops the programs from the page cache. How a file got there decides how much of it counts as resident memory.
+bench: bench-programs ## measure all tables, or those of TABLES='cluster dns'; half an hour on a quiet machine
+	@trap 'exit 130' INT; shopt -s nullglob; failed=; \
+	for table in $(TABLES); do \
+		sync; \
+		for program in bin/holt bin/peers/*; do dd if=$$program iflag=nocache count=0 status=none; done; \
+		IFS=- read -r program argument <<<$$table; \
+		SECONDS=0; \
+		bin/bench/$$program $(BENCH) $$argument || failed="$$failed $$table"; \
+		printf '%s took %d s\n\n' $$table $$SECONDS; \
+	done; \
+	[ -z "$$failed" ] || { echo "make: some benchmarks failed; repeat them with: make bench TABLES='$${failed# }'" >&2; exit 1; }
 
 # Measures nothing: the results are in bin/figures.
 figures: ## write the results of benchmarks and conformance into the pages

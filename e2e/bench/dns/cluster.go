@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
 )
 
@@ -26,15 +27,22 @@ const (
 	suffix   = ".default.svc.cluster.local."
 )
 
+// The columns of the table.
+const (
+	holtColumn = iota
+	coreDNSColumn
+	cacheColumn
+)
+
 type server struct {
-	name   string
+	column int
 	addr   netip.AddrPort
 	pid    int
-	caches bool // a denial lasts for its TTL
 }
 
 // bench is a cluster of one agent. One pod lends its network to the client, and another to CoreDNS.
 type bench struct {
+	table                *figures.Table
 	cluster              *harness.Cluster
 	dir, clientNetNS     string
 	serverCPU, clientCPU string
@@ -45,7 +53,7 @@ type bench struct {
 func (b *bench) up(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	if _, err := os.Stat(*coreDNS); err != nil {
+	if _, err := os.Stat(coreDNS); err != nil {
 		return fmt.Errorf("%w; run make coredns", err)
 	}
 	programs, err := harness.FindPrograms()
@@ -59,7 +67,7 @@ func (b *bench) up(ctx context.Context) error {
 		return err
 	}
 	agent := b.cluster.Agents()[0].PID
-	b.servers = []server{{name: "Holt", addr: netip.MustParseAddrPort("10.43.0.10:53"), pid: agent}}
+	b.servers = []server{{column: holtColumn, addr: netip.MustParseAddrPort("10.43.0.10:53"), pid: agent}}
 	if b.clientNetNS, _, err = b.startPod(ctx, "client"); err != nil {
 		return err
 	}
@@ -148,14 +156,14 @@ func (b *bench) startCoreDNS(ctx context.Context) error {
 		os.WriteFile(corefile, []byte(".:53 {\n"+plugin+"}\n.:54 {\ncache 30\n"+plugin+"}\n"), 0o600)); err != nil {
 		return err
 	}
-	cmd := exec.Command("taskset", "-c", b.serverCPU, *coreDNS, "-quiet", "-conf", corefile)
+	cmd := exec.Command("taskset", "-c", b.serverCPU, coreDNS, "-quiet", "-conf", corefile)
 	cmd.Stderr = os.Stderr
 	if err := harness.InNetNS(netNS, cmd.Start); err != nil {
 		return err
 	}
 	b.coreDNS = cmd
-	b.servers = append(b.servers, server{"CoreDNS", netip.AddrPortFrom(addr, 53), cmd.Process.Pid, false},
-		server{"CoreDNS with cache", netip.AddrPortFrom(addr, 54), cmd.Process.Pid, true})
+	b.servers = append(b.servers, server{coreDNSColumn, netip.AddrPortFrom(addr, 53), cmd.Process.Pid},
+		server{cacheColumn, netip.AddrPortFrom(addr, 54), cmd.Process.Pid})
 	return nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,9 +15,6 @@ import (
 	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
 )
-
-// loadFigures are the first rows of the table.
-type loadFigures [4]float64
 
 // summary matches only if half of the names exist, so a server cannot win with failures.
 var summary = regexp.MustCompile(`(?s)Queries completed: +(\d+).*NOERROR \d+ \((?:49|50)\.\d+%\), NXDOMAIN \d+ \S+\n.*Queries per second: +([\d.]+)`)
@@ -39,39 +35,44 @@ func (b *bench) dnsperf(ctx context.Context, s server, args ...string) (out stri
 	return out, answers, rate, err
 }
 
-func (b *bench) load(ctx context.Context, s server) (loadFigures, error) {
+func (b *bench) load(ctx context.Context, s server) error {
 	before, beforeErr := figures.CPU(s.pid)
 	_, answers, rate, rateErr := b.dnsperf(ctx, s)
 	after, afterErr := figures.CPU(s.pid)
 	out, _, _, err := b.dnsperf(ctx, s, "-Q", "10000", "-v")
-	var latencies []float64
+	var latencies []time.Duration
 	for line := range strings.Lines(out) {
 		if f := strings.Fields(line); len(f) == 5 && f[0] == ">" {
-			seconds, parseErr := strconv.ParseFloat(f[4], 64)
-			latencies, err = append(latencies, seconds*1e6), errors.Join(err, parseErr)
+			latency, parseErr := time.ParseDuration(f[4] + "s")
+			latencies, err = append(latencies, latency), errors.Join(err, parseErr)
 		}
 	}
-	return loadFigures{rate, answers / (after - before).Seconds(), figures.Percentile(latencies, 50), figures.Percentile(latencies, 99)},
-		errors.Join(beforeErr, rateErr, afterErr, err)
+	if err := errors.Join(beforeErr, rateErr, afterErr, err); err != nil {
+		return err
+	}
+	b.table.Add("answers a second, on one core", s.column, figures.Count, rate)
+	b.table.Add("CPU time for an answer", s.column, figures.Seconds, (after-before).Seconds()/answers)
+	b.table.AddTimes("latency at 10000 queries a second, p50", s.column, figures.Percentile(latencies, 50))
+	b.table.AddP99("latency at 10000 queries a second, p99", s.column, latencies)
+	return nil
 }
 
-// delays returns the milliseconds from sending a create until its record is answered. They include the commit.
-func (b *bench) delays(ctx context.Context, s server) ([]float64, error) {
+// delays measures from sending a create until its record is answered. That includes the commit.
+func (b *bench) delays(ctx context.Context, s server) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	delays := make([]float64, 200)
-	for i := range delays {
+	for range 200 {
 		start := time.Now()
 		name, err := b.createService(ctx)
 		if err == nil {
 			err = b.awaitRecord(ctx, s, name)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
-		delays[i] = time.Since(start).Seconds() * 1e3
+		b.table.AddTimes("create of a Service to its record", s.column, time.Since(start))
 	}
-	return delays, nil
+	return nil
 }
 
 func (b *bench) awaitRecord(ctx context.Context, s server, service string) error {
@@ -81,6 +82,6 @@ func (b *bench) awaitRecord(ctx context.Context, s server, service string) error
 				return nil
 			}
 		}
-		return fmt.Errorf("%s has no record of %s: %w", s.name, service, ctx.Err())
+		return fmt.Errorf("%s has no record of %s: %w", b.table.Columns[s.column], service, ctx.Err())
 	})
 }

@@ -1,17 +1,40 @@
 package figures
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 )
 
-// Busy is the time for which all processors together have worked since the machine started, for any process: the
+// tick is the unit of times in /proc/stat: USER_HZ, which is 100 on every architecture that Go runs on.
+const tick = time.Second / 100
+
+// quietTries bounds the wait for a quiet second. The kernel cleans up after the previous benchmark for a while.
+const quietTries = 20
+
+// awaitQuiet returns the share of all cores that was in use during the first quiet second, or during the last try.
+func awaitQuiet(ctx context.Context) (share float64, err error) {
+	for range quietTries {
+		begun := time.Now()
+		before, beforeErr := busy()
+		time.Sleep(time.Second)
+		after, afterErr := busy()
+		share = (after - before).Seconds() / time.Since(begun).Seconds() / float64(runtime.NumCPU())
+		if err = errors.Join(beforeErr, afterErr, ctx.Err()); err != nil || share <= maxBusy {
+			break
+		}
+	}
+	return share, err
+}
+
+// busy is the time for which all processors together have worked since the machine started, for any process: the
 // first line of /proc/stat, without what was idle, waited for a disk or is counted twice.
-func Busy() (time.Duration, error) {
+func busy() (time.Duration, error) {
 	data, err := os.ReadFile("/proc/stat")
 	if err != nil {
 		return 0, err
@@ -30,19 +53,6 @@ func Busy() (time.Duration, error) {
 		if i != 3 && i != 4 {
 			total += time.Duration(ticks) * tick
 		}
-	}
-	return total, nil
-}
-
-// Own is the CPU time of this process and of those that it has started and that have ended.
-func Own() (time.Duration, error) {
-	var total time.Duration
-	for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
-		var u syscall.Rusage
-		if err := syscall.Getrusage(who, &u); err != nil {
-			return 0, err
-		}
-		total += time.Duration(u.Utime.Nano() + u.Stime.Nano())
 	}
 	return total, nil
 }

@@ -1,5 +1,5 @@
-// Package figures holds the tools of all benchmarks: percentiles, the CPU time and memory of processes, and a
-// description of the machine. It also saves the results that e2e/bench/publish writes into the pages.
+// Package figures holds the tools of all benchmarks: the table of samples, the common flags, the CPU time and memory of
+// processes, and the rules that a result must meet. It saves the results that e2e/bench/publish writes into the pages.
 //
-// Its functions may be called from any goroutine and keep nothing. Processes are read from Linux's /proc.
+// A Table belongs to one goroutine. Processes are read from Linux's /proc.
 package figures

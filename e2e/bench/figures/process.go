@@ -1,42 +1,22 @@
 package figures
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// tick is the unit of times in /proc/PID/stat: USER_HZ, which is 100 on every architecture that Go runs on.
-const tick = time.Second / 100
-
-// CPU is the time that a process has spent on processors so far, in user mode and in the kernel: fields 14 and 15 of
-// proc_pid_stat(5).
+// CPU is the time that a process has spent on processors so far, in user mode and in the kernel.
 func CPU(pid int) (time.Duration, error) {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
+	var now unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &now); err != nil { // the clock that clock_getcpuclockid(3) returns
+		return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)
 	}
-	return parseCPU(data)
-}
-
-func parseCPU(stat []byte) (time.Duration, error) {
-	// The second field is the program's name, in parentheses, and may hold spaces and parentheses.
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("unexpected format of /proc/PID/stat: %q", stat)
-	}
-	var total time.Duration
-	for _, field := range fields[11:13] {
-		ticks, err := strconv.ParseInt(field, 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("unexpected format of /proc/PID/stat: %w", err)
-		}
-		total += time.Duration(ticks) * tick
-	}
-	return total, nil
+	return time.Duration(now.Nano()), nil
 }
 
 // Memory is what a process weighs, in bytes: resident, and proportional, where what several processes share counts for
@@ -44,12 +24,6 @@ func parseCPU(stat []byte) (time.Duration, error) {
 func Memory(pid int) (rss, pss int64, err error) {
 	sizes, err := rollup(pid)
 	return sizes["Rss:"], sizes["Pss:"], err
-}
-
-// Anonymous is the part of the resident memory that no file backs, in bytes. The kernel can drop the rest.
-func Anonymous(pid int) (int64, error) {
-	sizes, err := rollup(pid)
-	return sizes["Anonymous:"], err
 }
 
 func rollup(pid int) (map[string]int64, error) {

@@ -34,31 +34,15 @@ func TestMemoryOfThisProcess(t *testing.T) {
 	if rss < 1<<20 || pss <= 0 || pss > rss {
 		t.Errorf("resident %d bytes, proportional %d", rss, pss)
 	}
-	if anonymous, err := figures.Anonymous(os.Getpid()); err != nil || anonymous <= 0 || anonymous >= rss {
-		t.Errorf("anonymous %d bytes of %d: %v", anonymous, rss, err)
-	}
 }
 
 func TestProcessesThatAreNotThere(t *testing.T) {
-	if _, err := figures.CPU(0); err == nil {
-		t.Error("process 0 has CPU time")
+	const pid = 1 << 23 // above the kernel's limit
+	if _, err := figures.CPU(pid); err == nil {
+		t.Error("the process has CPU time")
 	}
-	if _, _, err := figures.Memory(0); err == nil {
-		t.Error("process 0 has memory")
-	}
-}
-
-func TestOwnWorkIsPartOfAllWork(t *testing.T) {
-	all, err := figures.Busy()
-	if err != nil {
-		t.Fatal(err)
-	}
-	own, err := figures.Own()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if own <= 0 || all <= 0 {
-		t.Errorf("this process took %s of %s", own, all)
+	if _, _, err := figures.Memory(pid); err == nil {
+		t.Error("the process has memory")
 	}
 }
 

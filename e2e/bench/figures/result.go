@@ -3,13 +3,11 @@ package figures
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -18,56 +16,47 @@ import (
 // Dir holds the results, relative to the root of the repository.
 const Dir = "bin/figures"
 
-// Conformance names the table of Kubernetes' tests. Each row has a test's full name and "passed", "failed" or "skipped".
-const Conformance = "conformance"
-
 // Result is what one run has measured, and under which conditions.
 type Result struct {
 	Command string    `json:"command"`
 	Commit  string    `json:"commit"`
 	Machine string    `json:"machine"`
 	Time    time.Time `json:"time"`
-	Tables  []Table   `json:"tables"`
-	Notes   []string  `json:"notes,omitempty"`
-}
-
-// Table holds formatted figures. A row begins with its name and may be shorter than the header.
-type Table struct {
-	// Name is the mark in the pages where the table belongs.
-	Name   string     `json:"name"`
-	Header []string   `json:"header"`
-	Rows   [][]string `json:"rows"`
-}
-
-// Print writes the table in aligned columns.
-func (t Table) Print(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(w, strings.Join(t.Header, "\t"))
-	for _, row := range t.Rows {
-		fmt.Fprintln(w, strings.Join(row, "\t"))
-	}
-	return w.Flush()
+	Quick   bool      `json:"quick,omitempty"`
+	// Busy is the share of all cores that was in use when the run began.
+	Busy float64 `json:"busy,omitempty"`
+	// Table is the result of a benchmark.
+	Table *Table `json:"table,omitempty"`
+	// Outcomes are the result of Kubernetes' tests: "passed", "failed" or "skipped", by the test's full name.
+	Outcomes map[string]string `json:"outcomes,omitempty"`
 }
 
 // Begin notes the conditions of a run. Call it before measuring, because the checkout may change during a long run.
-// Absolute paths in args are cut to their last element, since they mean nothing on another machine.
+// A value that is a path outside the checkout is cut to its last element, since it means nothing on another machine.
 func Begin(command string, args ...string) Result {
 	for _, arg := range args {
-		if flag, value, ok := strings.Cut(arg, "="); ok && filepath.IsAbs(value) {
+		if flag, value, ok := strings.Cut(arg, "="); ok && (filepath.IsAbs(value) || strings.HasPrefix(value, "../")) {
 			arg = flag + "=" + filepath.Base(value)
-		} else if filepath.IsAbs(arg) {
-			arg = filepath.Base(arg)
 		}
 		if strings.ContainsAny(arg, " |&;<>()[]{}*?$\\\"'") {
 			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
 		command += " " + arg
 	}
-	commit := "unknown"
-	if out, err := exec.Command("git", "describe", "--always", "--dirty").Output(); err == nil {
-		commit = strings.TrimSpace(string(out))
+	return Result{Command: command, Commit: commit(), Machine: Machine(), Time: time.Now().UTC()}
+}
+
+// commit names the checkout. Changed pages do not make it dirty, because make figures changes them.
+func commit() string {
+	out, err := exec.Command("git", "rev-parse", "--short", "HEAD").Output()
+	if err != nil {
+		return "unknown"
 	}
-	return Result{Command: command, Commit: commit, Machine: Machine(), Time: time.Now().UTC()}
+	name := strings.TrimSpace(string(out))
+	if exec.Command("git", "diff", "--quiet", "HEAD", "--", ":!*.md").Run() != nil {
+		name += "-dirty"
+	}
+	return name
 }
 
 // Save adds the result to the files in dir.

@@ -1,4 +1,4 @@
-package images
+package main
 
 import (
 	"context"
@@ -12,9 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoPeer means that containerd is not installed.
-var ErrNoPeer = errors.New("containerd is not installed (apt-get install containerd)")
-
 // peer is a containerd of our own.
 type peer struct {
 	dir    string
@@ -26,7 +23,7 @@ const startTimeout = 30 * time.Second
 func startPeer(ctx context.Context, dir string) (*peer, error) {
 	for _, program := range []string{"containerd", "ctr"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return nil, ErrNoPeer
+			return nil, fmt.Errorf("%w; make bench installs it", err)
 		}
 	}
 	p := &peer{dir: dir}

@@ -1,4 +1,4 @@
-package images
+package main
 
 import (
 	"archive/tar"
@@ -12,7 +12,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"path/filepath"
 	"runtime"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -30,14 +29,14 @@ const (
 	layerSize = 50 << 20 // bytes of files in a layer
 )
 
-// sample is the image, in a registry and as an archive.
+// sample is the image, in a registry.
 type sample struct {
-	ref, archive string
-	server       *http.Server
+	ref    string
+	server *http.Server
 }
 
-// newSample makes the image below dir and serves it until close.
-func newSample(ctx context.Context, dir string) (*sample, error) {
+// newSample makes the image and serves it until close.
+func newSample(ctx context.Context) (*sample, error) {
 	img, err := build(ctx)
 	if err != nil {
 		return nil, err
@@ -46,15 +45,12 @@ func newSample(ctx context.Context, dir string) (*sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &sample{ref: listener.Addr().String() + "/bench/image:1", archive: filepath.Join(dir, "image.tar"),
+	s := &sample{ref: listener.Addr().String() + "/bench/image:1",
 		server: &http.Server{Handler: registry.New(registry.Logger(log.New(io.Discard, "", 0)))}}
 	go func() { _ = s.server.Serve(listener) }() // ends with Close, which says what went wrong
 	ref, err := name.ParseReference(s.ref)
 	if err == nil {
 		err = remote.Write(ref, img, remote.WithContext(ctx))
-	}
-	if err == nil {
-		err = tarball.WriteToFile(s.archive, ref, img)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.close())

@@ -1,23 +1,26 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"slices"
+	"path/filepath"
 	"time"
 
 	"github.com/holt-project/holt/e2e/bench/figures"
+	"github.com/holt-project/holt/e2e/bench/hollow"
 	"github.com/holt-project/holt/e2e/bench/peers/side"
 	"github.com/holt-project/holt/e2e/bench/peers/work"
+	"github.com/holt-project/holt/e2e/harness"
 )
 
 const (
 	// clients is how many work at a time.
 	clients = 32
-	// patience bounds each measurement: beyond it something hangs.
-	patience = 90 * time.Second
+	// patience bounds a visit: beyond it something hangs.
+	patience = 10 * time.Minute
 )
 
 // Namespaces of the work.
@@ -30,93 +33,75 @@ const (
 // visit is one side, running, in one round.
 type visit struct {
 	options
-	report  *report
-	section string // of the report
+	table   *figures.Table
 	side    int
-	round   int
 	cluster *side.Cluster
 	load    work.Load
-	// configMaps is how many the writes left in workSpace.
-	configMaps int64
+	hollow  *hollow.Nodes // nil unless the plan has nodes
+	// startTime is how long the cluster took to accept its first write.
+	startTime time.Duration
 }
 
-// visit starts one side and measures it. What a side fails at is a note of the report, and ends the visit.
-func (b *bench) visit(ctx context.Context, s, servers, round int) (err error) {
-	cluster, dir, err := b.cluster(s, servers)
+// follow starts an empty cluster in a new folder below parent, and takes the plan's measures.
+func (v *visit) follow(ctx context.Context, p plan, parent string) (err error) {
+	dir, err := os.MkdirTemp(parent, "cluster-")
 	if err != nil {
 		return err
 	}
-	v := &visit{options: b.options, report: b.report, section: sectionOf(servers), side: s, round: round, cluster: cluster}
+	switch {
+	case v.side == ours:
+		v.cluster = side.Holt(v.holt, dir, p.servers)
+	case p.nodes > 0:
+		v.cluster, err = side.KubernetesAtWork(peersDir, dir)
+	default:
+		v.cluster, err = side.Kubernetes(filepath.Join(peersDir, "apiserver"), filepath.Join(peersDir, "etcd"), dir, p.servers)
+	}
+	if err != nil {
+		return err
+	}
 	defer func() {
 		v.disconnect()
-		err = errors.Join(err, cluster.Stop(), os.RemoveAll(dir))
+		v.cluster.Stop()
+		err = errors.Join(err, os.RemoveAll(dir))
 	}()
-	sync, err := figures.Sync(dir)
-	if err != nil {
-		return err
-	}
-	b.report.add(v.section, rowSync, s, sync.Seconds())
-	if err := v.begin(ctx, servers); err != nil {
-		return err
-	}
-	for _, m := range measures {
-		if !b.wants(m.name) || !slices.Contains(m.servers, servers) {
-			continue
-		}
-		bounded, cancel := context.WithTimeout(ctx, patience)
-		err := m.measure(v, bounded)
-		cancel()
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err != nil {
-			b.report.note("%s, %s, round %d: %s failed: %v", v.section, sideNames[s], round+1, m.name, err)
-			b.say("%s failed: %v", m.name, err)
-			return nil
-		}
-	}
-	return nil
-}
-
-// begin starts the cluster. The first start and the second, on what the first left, are measured.
-func (v *visit) begin(ctx context.Context, servers int) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	first, err := v.start(ctx, "first")
-	if err != nil {
+	if err := v.start(ctx); err != nil {
 		return err
 	}
-	if servers == 1 && v.wants("start") {
-		v.disconnect()
-		if err := v.cluster.Stop(); err != nil {
+	if p.nodes > 0 {
+		if v.hollow, err = hollow.Start(ctx, v.load.Clients, p.nodes/v.nodeDivisor); err != nil {
 			return err
 		}
-		second, err := v.start(ctx, "second")
-		if err != nil {
-			return err
-		}
-		v.report.add(v.section, rowFirstStart, v.side, first.Seconds())
-		v.report.add(v.section, rowSecondStart, v.side, second.Seconds())
+		defer func() { err = cmp.Or(err, v.hollow.Stop()) }()
 	}
-	return v.makeNamespaces(ctx)
+	for _, m := range p.measures {
+		if err := m.take(v, ctx); err != nil {
+			return fmt.Errorf("%s: %w", m.name, err)
+		}
+	}
+	sync, err := figures.Sync(dir)
+	v.table.AddTimes("the disk: a sync of 4 KiB", v.side, sync)
+	return err
 }
 
 // start takes the time from the start of the processes until they are ready and a write is accepted.
-func (v *visit) start(ctx context.Context, name string) (time.Duration, error) {
+func (v *visit) start(ctx context.Context) error {
 	begun := time.Now()
 	if err := v.cluster.Start(ctx); err != nil {
-		return 0, err
+		return err
 	}
 	if err := v.cluster.Ready(ctx); err != nil {
-		return 0, err
+		return err
 	}
 	if err := v.connect(); err != nil {
-		return 0, err
+		return err
 	}
-	if err := v.firstWrite(ctx, v.load.Clients[0], "start-"+name); err != nil {
-		return 0, err
+	if err := v.firstWrite(ctx); err != nil {
+		return err
 	}
-	return time.Since(begun), nil
+	v.startTime = time.Since(begun)
+	return v.makeNamespaces(ctx)
 }
 
 // makeNamespaces makes the namespaces of the work.
@@ -130,9 +115,9 @@ func (v *visit) makeNamespaces(ctx context.Context) error {
 }
 
 // firstWrite creates a namespace, again and again until one is accepted: other kinds need one that is there.
-func (v *visit) firstWrite(ctx context.Context, c *work.Client, name string) error {
+func (v *visit) firstWrite(ctx context.Context) error {
 	for try := 0; ; try++ {
-		_, err := c.Do(ctx, work.CreateNamespace(fmt.Sprintf("%s-%d", name, try)))
+		_, err := v.load.Clients[0].Do(ctx, work.CreateNamespace(fmt.Sprint("start-", try)))
 		if err == nil {
 			return nil
 		}
@@ -162,15 +147,10 @@ func (v *visit) disconnect() {
 	for _, c := range v.load.Clients {
 		c.Close()
 	}
-	v.load.Clients = nil
 }
 
 // pause leaves the cluster alone.
 func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	harness.Sleep(ctx, d)
+	return ctx.Err()
 }

@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
 )
@@ -61,7 +59,7 @@ func (t target) dial() (*net.TCPConn, error) {
 	}
 	// A reset leaves no TIME_WAIT, which would use up the client's ports and slow later rounds.
 	c := conn.(*net.TCPConn)
-	return c, errors.Join(c.SetLinger(0), c.SetDeadline(time.Now().Add(*duration+timeout)))
+	return c, errors.Join(c.SetLinger(0), c.SetDeadline(time.Now().Add(duration+timeout)))
 }
 
 func (t target) connected(use func(*net.TCPConn) error) error {
@@ -86,24 +84,17 @@ func (t target) await(ctx context.Context) error {
 	return harness.Await(ctx, t.addr+" answers", func(context.Context) error { return t.connected(request) })
 }
 
-// cpu reads the process' CPU clock, which is finer than /proc.
-func (t target) cpu() (time.Duration, error) {
-	var now unix.Timespec
-	err := unix.ClockGettime(int32(^t.pid<<3|2), &now) // as clock_getcpuclockid
-	return time.Duration(now.Nano()), err
-}
-
 // rate returns the operations of the workers per second, and per second of the proxy's CPU time.
 // A worker calls again before each operation.
 func (t target) rate(workers int, scale float64, work func(again func() bool) error) ([]float64, error) {
-	before, beforeErr := t.cpu()
+	before, beforeErr := figures.CPU(t.pid)
 	var total atomic.Int64
 	start := time.Now()
 	err := inParallel(workers, func(int) error {
-		return work(func() bool { return time.Since(start) < *duration && total.Add(1) > 0 })
+		return work(func() bool { return time.Since(start) < duration && total.Add(1) > 0 })
 	})
 	done, took := float64(total.Load())*scale, time.Since(start)
-	after, afterErr := t.cpu()
+	after, afterErr := figures.CPU(t.pid)
 	return []float64{done / took.Seconds(), done / (after - before).Seconds()}, errors.Join(beforeErr, err, afterErr)
 }
 
@@ -149,8 +140,8 @@ func (t target) bulk() ([]float64, error) {
 	})
 }
 
-// latency returns the median round trip of one connection, in microseconds.
-func (t target) latency() (float64, error) {
+// latency returns the median round trip of one connection, in seconds.
+func (t target) latency() ([]float64, error) {
 	trips := make([]time.Duration, 2000)
 	err := t.connected(func(conn *net.TCPConn) (err error) {
 		for i := 0; i < len(trips) && err == nil; i++ {
@@ -160,7 +151,7 @@ func (t target) latency() (float64, error) {
 		}
 		return err
 	})
-	return figures.Percentile(trips, 50).Seconds() * 1e6, err
+	return []float64{figures.Percentile(trips, 50).Seconds()}, err
 }
 
 // idleMemory returns the growth of the proxy's resident memory for each connection that has carried one request.

@@ -43,10 +43,7 @@ func measureReadiness(ctx context.Context, c *harness.Cluster, table *figures.Ta
 		}
 		times = append(times, time.Since(start))
 	}
-	for _, p := range []int{50, 99} {
-		table.Rows = append(table.Rows, []string{fmt.Sprintf("a change of readiness reaches %d hosts, p%d, ms", *hosts, p), "",
-			number(figures.Percentile(times[warmUp:], p).Seconds() * 1e3), "", "", ""})
-	}
+	table.AddTimes(fmt.Sprintf("a change of readiness reaches %d nodes", hosts), holtColumn, times[warmUp:]...)
 	return nil
 }
 

@@ -58,79 +58,52 @@ func measureTraffic(ctx context.Context, few, many node, table *figures.Table) e
 	}
 	theirs, theirErr := haproxy.idleMemory() // first, because later the heaps have room to spare
 	ours, ourErr := few.holt.idleMemory()
-	if err := errors.Join(theirErr, ourErr, compare(ctx, few.direct, [3]target{haproxy, few.holt, many.holt}, table)); err != nil {
+	proxies := [3]target{holtColumn: few.holt, haproxyColumn: haproxy, manyColumn: many.holt}
+	if err := errors.Join(theirErr, ourErr, compare(ctx, proxies, table)); err != nil {
 		return err
 	}
-	withFew, fewErr := few.restart(ctx)
-	withMany, manyErr := many.restart(ctx)
-	table.Rows = append(table.Rows,
-		[]string{"memory for an idle connection, bytes", number(theirs), number(ours), fmt.Sprintf("%.2f", ours/theirs), "", ""},
-		[]string{"start of a killed agent to the first answer, ms", "", number(withFew), "", number(withMany), ""})
-	return errors.Join(fewErr, manyErr)
+	table.AddReading("memory for an idle connection", holtColumn, figures.Bytes, ours)
+	table.AddReading("memory for an idle connection", haproxyColumn, figures.Bytes, theirs)
+	return errors.Join(few.restart(ctx, table, holtColumn), many.restart(ctx, table, manyColumn))
 }
 
-// restart returns the median of three times in milliseconds.
-func (n node) restart(ctx context.Context) (float64, error) {
-	times, name := make([]time.Duration, 3), n.cluster.Agents()[0].Name
-	for i := range times {
+// restart kills the agent and starts it again, in each round.
+func (n node) restart(ctx context.Context, table *figures.Table, column int) error {
+	name := n.cluster.Agents()[0].Name
+	for range settings.Rounds {
 		if err := n.cluster.Local.KillProcess(ctx, name); err != nil {
-			return 0, err
+			return err
 		}
 		start := time.Now()
 		if err := errors.Join(n.cluster.Local.Start(ctx, name), n.holt.await(ctx)); err != nil {
-			return 0, err
+			return err
 		}
-		times[i] = time.Since(start)
+		table.AddTimes("start of a killed agent to the first answer", column, time.Since(start))
 	}
-	return figures.Percentile(times, 50).Seconds() * 1e3, nil
+	return nil
 }
 
-func number(v float64) string {
-	if v < 100 {
-		return fmt.Sprintf("%.1f", v)
-	}
-	return fmt.Sprintf("%.0f", v)
-}
-
-// ratio returns the median of the rounds' ratios, which a drift of the machine does not change.
-func ratio(a, b []float64) string {
-	ratios := make([]float64, len(a))
-	for i := range a {
-		ratios[i] = a[i] / b[i]
-	}
-	return fmt.Sprintf("%.2f", figures.Percentile(ratios, 50))
-}
-
-// compare adds the medians of the rounds to the table. The proxies take turns in going first.
-func compare(ctx context.Context, direct target, proxies [3]target, table *figures.Table) error {
+// compare adds the rounds to the table. The proxies take turns in going first.
+func compare(ctx context.Context, proxies [3]target, table *figures.Table) error {
 	for _, m := range []struct {
 		names []string
+		unit  figures.Unit
 		take  func(target) ([]float64, error)
 	}{
-		{[]string{"small requests a second", "small requests a second and core"}, target.requests},
-		{[]string{"new connections a second", "new connections a second and core"}, target.connections},
-		{[]string{"one bulk connection, MB a second", "one bulk connection, MB a second and core"}, target.bulk},
-		{[]string{"latency added, median, µs"}, func(t target) ([]float64, error) {
-			base, baseErr := direct.latency()
-			relayed, err := t.latency()
-			return []float64{relayed - base}, errors.Join(baseErr, err)
-		}},
+		{[]string{"small requests a second", "small requests a second and core"}, figures.Count, target.requests},
+		{[]string{"new connections a second", "new connections a second and core"}, figures.Count, target.connections},
+		{[]string{"one bulk connection, MB a second", "one bulk connection, MB a second and core"}, figures.Count, target.bulk},
+		{[]string{"round trip of one request"}, figures.Seconds, target.latency},
 	} {
-		samples := make([][len(proxies)][]float64, len(m.names))
-		for turn := range *rounds * len(proxies) {
+		for turn := range settings.Rounds * len(proxies) {
 			side := (turn + turn/len(proxies)) % len(proxies)
 			values, err := m.take(proxies[side])
 			if err := errors.Join(err, ctx.Err()); err != nil {
 				return fmt.Errorf("%s: %w", m.names[0], err)
 			}
 			for i, v := range values {
-				samples[i][side] = append(samples[i][side], v)
+				table.Add(m.names[i], side, m.unit, v)
 			}
-		}
-		median := func(values []float64) string { return number(figures.Percentile(slices.Clone(values), 50)) }
-		for i, name := range m.names {
-			haproxy, few, many := samples[i][0], samples[i][1], samples[i][2]
-			table.Rows = append(table.Rows, []string{name, median(haproxy), median(few), ratio(few, haproxy), median(many), ratio(many, few)})
 		}
 	}
 	return nil

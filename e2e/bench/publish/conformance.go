@@ -30,11 +30,9 @@ func newestOutcomes(newestFirst []figures.Result) (outcomes map[string]string, r
 	outcomes = map[string]string{}
 	for _, r := range newestFirst {
 		before := len(outcomes)
-		for _, table := range r.Tables {
-			for _, row := range table.Rows {
-				if table.Name == figures.Conformance && len(row) == 2 && strings.Contains(row[0], "[Conformance]") && outcomes[row[0]] == "" {
-					outcomes[row[0]] = row[1]
-				}
+		for test, outcome := range r.Outcomes {
+			if strings.Contains(test, "[Conformance]") && outcomes[test] == "" {
+				outcomes[test] = outcome
 			}
 		}
 		if len(outcomes) > before {
@@ -42,6 +40,21 @@ func newestOutcomes(newestFirst []figures.Result) (outcomes map[string]string, r
 		}
 	}
 	return outcomes, runs
+}
+
+// origin says how many runs and commits the totals merge.
+func origin(runs []figures.Result) string {
+	commits := map[string]bool{}
+	for _, r := range runs {
+		commits[r.Commit] = true
+	}
+	switch {
+	case len(runs) == 1:
+		return "one run"
+	case len(commits) == 1:
+		return fmt.Sprintf("%d merged runs of one commit", len(runs))
+	}
+	return fmt.Sprintf("%d merged runs of %d commits", len(runs), len(commits))
 }
 
 // conformanceBlocks renders the totals by area and the README's sentence.
@@ -77,14 +90,15 @@ func conformanceBlocks(newestFirst []figures.Result) (map[string]string, error) 
 		rows = append(rows, s.row(area))
 		all = score{all.tests + s.tests, all.passed + s.passed, all.failed + s.failed}
 	}
-	page := markdown([]string{"area", "tests", "passed", "failed", "not run"}, append(rows, all.row("**all**"))) + "\nThe runs:\n\n"
+	page := markdown([]string{"area", "tests", "passed", "failed", "not run"}, append(rows, all.row("**all**")))
+	page += "\nThe totals come from " + origin(runs) + ". Each test counts with its newest outcome. Newest run first:\n\n"
 	for _, r := range runs {
 		page += "- " + conditions(r)
 	}
 	if failures != "" {
 		page += "\nThe tests that failed:\n\n" + failures
 	}
-	headline := fmt.Sprintf("Of Kubernetes' %d conformance tests, %d passed, %d failed and %d were not run.\n",
-		all.tests, all.passed, all.failed, all.notRun())
-	return map[string]string{figures.Conformance: page, "headline-" + figures.Conformance: headline}, nil
+	headline := fmt.Sprintf("Of Kubernetes' %d conformance tests, %d passed, %d failed and %d were not run, in %s.\n",
+		all.tests, all.passed, all.failed, all.notRun(), origin(runs))
+	return map[string]string{"conformance": page, "headline-conformance": headline}, nil
 }

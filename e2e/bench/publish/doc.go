@@ -6,5 +6,6 @@
 //	<!-- end of figures -->
 //
 // The newest result with a table of that name replaces the text between them, together with its command, commit and
-// hardware. A table without a result stays as it is. Conformance runs are merged: each test counts with its newest outcome.
+// hardware. A table stays as it is if it has no result, or if figures.Result.Check refuses its newest one.
+// Conformance runs are merged: each test counts with its newest outcome.
 package main

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -26,16 +27,17 @@ func main() {
 	}
 }
 
-// publish updates the pages below root. A bad result or mark leaves all pages unchanged.
+// publish updates the pages below root. A refused result leaves its own table unchanged, and a damaged file or
+// mark leaves all pages unchanged.
 func publish(root string, out io.Writer) error {
 	results, err := figures.Load(filepath.Join(root, figures.Dir))
 	if err != nil {
 		return err
 	}
 	if len(results) == 0 {
-		return fmt.Errorf("%s has no results: run make bench, make bench-peers or make conformance first", figures.Dir)
+		return fmt.Errorf("%s has no results: run make bench or make conformance first", figures.Dir)
 	}
-	blocks := benchmarkBlocks(results)
+	blocks, refused := benchmarkBlocks(results)
 	conformance, err := conformanceBlocks(results)
 	if err != nil {
 		return err
@@ -63,8 +65,10 @@ func publish(root string, out io.Writer) error {
 			return err
 		}
 	}
-	_, err = fmt.Fprintln(out, "wrote", strings.Join(names, ", "))
-	return err
+	if len(names) > 0 {
+		_, err = fmt.Fprintln(out, "wrote", strings.Join(names, ", "))
+	}
+	return errors.Join(err, refused)
 }
 
 // fill replaces the text between each pair of marks by the block of its name, if there is one.

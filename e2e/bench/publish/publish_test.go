@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,20 +20,19 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// checkout copies the real pages and saves one result for each table, the oldest first.
-func checkout(t *testing.T, tables ...figures.Table) string {
+// checkout copies the real pages and saves the results, the oldest first.
+func checkout(t *testing.T, results ...figures.Result) string {
 	t.Helper()
 	root := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(root, "docs"), 0o755))
+	must(t, os.MkdirAll(filepath.Join(root, "docs/reference"), 0o755))
 	for _, page := range pages {
 		data, err := os.ReadFile(filepath.Join("../../..", page))
 		must(t, err)
 		must(t, os.WriteFile(filepath.Join(root, page), data, 0o644))
 	}
-	for i, table := range tables {
-		r := figures.Begin("measure", "/home/a/holt", "LIST=/home/a/list", "a|b")
-		r.Commit, r.Machine, r.Time = "abc", "a machine", time.Date(2001, 1, 1+i, 0, 0, 0, 0, time.UTC)
-		r.Tables = []figures.Table{table}
+	for i, r := range results {
+		r.Command = figures.Begin("measure", "A=/home/a/holt", "B=../a/list", "C=a/b|c").Command
+		r.Machine, r.Time = "a machine", time.Date(2001, 1, 1+i, 0, 0, 0, 0, time.UTC)
 		must(t, r.Save(filepath.Join(root, figures.Dir)))
 	}
 	return root
@@ -47,27 +48,42 @@ func allPages(t *testing.T, root string) (text string) {
 	return text
 }
 
-func table(name string, rows ...[]string) figures.Table {
-	return figures.Table{Name: name, Header: []string{"", "a", "b"}, Rows: rows}
+// result returns a result that barely meets every rule: each row has five samples, and a stall among them.
+func result(table string, rows ...string) figures.Result {
+	r := figures.Result{Commit: "abc", Busy: 0.1, Table: &figures.Table{Name: table, Columns: []string{"Holt"}}}
+	for _, row := range rows {
+		r.Table.AddTimes(row, 0, time.Second, time.Second, 2*time.Second, 3*time.Second, time.Minute)
+	}
+	return r
+}
+
+func conformance(commit string, outcomes map[string]string) figures.Result {
+	r := figures.Result{Commit: commit, Outcomes: map[string]string{"[sig-cli] no conformance test": "passed"}}
+	for test, outcome := range outcomes {
+		r.Outcomes[test+" [Conformance]"] = outcome
+	}
+	return r
 }
 
 func TestPublish(t *testing.T) {
-	cluster := table("cluster", []string{"x|y", "short"})
-	for _, row := range headlines["cluster"].rows {
-		cluster.Rows = append(cluster.Rows, []string{row, "fast", "slow"})
+	cluster := result("cluster", append([]string{"x|y"}, headlines["cluster"].rows...)...)
+	cluster.Table.AddReading("size", 0, figures.Bytes, 64_149_000)
+	for _, latency := range []time.Duration{1, 1, 2, 9, 9} {
+		cluster.Table.AddP99("p99", 0, slices.Repeat([]time.Duration{latency * time.Millisecond}, 100))
 	}
-	test := func(name, outcome string) []string { return []string{"[sig-cli] " + name + " [Conformance]", outcome} }
-	root := checkout(t, table("cluster", []string{"superseded"}), cluster,
-		table(figures.Conformance, test("a", "failed"), test("b", "passed"), test("c", "passed")),
-		table(figures.Conformance, test("a", "passed"), test("b", "failed"), test("d", "skipped"), []string{"[sig-cli] other", "passed"}),
-		table("peers-single"), table("peers-triple"), table("peers-hollow"), table("web"), table("web-cluster"), table("proxy"))
+	root := checkout(t, result("cluster", "superseded"), cluster,
+		conformance("abc", map[string]string{"[sig-cli] a": "failed", "[sig-cli] b": "passed", "[sig-cli] c": "passed"}),
+		conformance("def", map[string]string{"[sig-cli] a": "passed", "[sig-cli] b": "failed", "[sig-cli] d": "skipped"}),
+		result("peers-single", headlines["peers-single"].rows...), result("peers-triple"), result("peers-custom"),
+		result("peers-hollow"), result("images"), result("proxy"), result("web"), result("dns"))
 	must(t, publish(root, io.Discard))
 	got := allPages(t, root)
 	for _, want := range []string{
-		`| x\|y | short |  |`, "write | fast | slow |\n", "write | fast |\n",
-		"`measure holt LIST=list 'a|b'` at commit abc, 2001-01-02, on a machine.",
-		"| sig-cli | 17 | 2 | 1 | 14 |", "- [sig-cli] b [Conformance]", "2001-01-03", "2001-01-04",
-		"462 conformance tests, 2 passed, 1 failed and 459 were not run",
+		`| x\|y | 2 s (1 to 60) | 5 |`, "| size | 64.1 MB | 1 |", "| p99 | 2 ms (1 to 9) | 5 |",
+		"first write | 2 s (1 to 60) | 5 |\n", "first write | 2 s |\n",
+		"`measure A=holt B=list 'C=a/b|c'` at commit abc, 2001-01-02, on a machine.",
+		"| sig-cli | 17 | 2 | 1 | 14 |", "- [sig-cli] b [Conformance]", "abc, 2001-01-03", "def, 2001-01-04",
+		"462 conformance tests, 2 passed, 1 failed and 459 were not run, in 2 merged runs of 2 commits.",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the pages lack %q", want)
@@ -82,6 +98,39 @@ func TestPublish(t *testing.T) {
 	}
 }
 
+func TestRefusals(t *testing.T) {
+	for cause, spoil := range map[string]func(*figures.Result){
+		"it is a quick run":         func(r *figures.Result) { r.Quick = true },
+		"the machine was 11 % busy": func(r *figures.Result) { r.Busy = 0.11 },
+		`"b" is an error: no peer`:  func(r *figures.Result) { r.Table.AddError("b", errors.New("no peer")) },
+		`"b" of Holt is a median of 4 samples, and needs 5`: func(r *figures.Result) {
+			r.Table.AddTimes("b", 0, 1, 1, 1, 1)
+		},
+		`"b" of Holt is a p99 of 99 samples, and needs 100`: func(r *figures.Result) {
+			for _, count := range []int{100, 100, 99, 100, 100} {
+				r.Table.AddP99("b", 0, make([]time.Duration, count))
+			}
+		},
+		`"b" of Holt has stalled: its quartiles 200 and 601`: func(r *figures.Result) {
+			for _, rate := range []float64{67, 200, 563, 601, 695} {
+				r.Table.Add("b", 0, figures.Count, rate)
+			}
+		},
+	} {
+		bad := result("dns", "refused row")
+		spoil(&bad)
+		root := checkout(t, result("dns", "older row"), bad, result("proxy", "good row"))
+		err := publish(root, io.Discard)
+		if err == nil || !strings.Contains(err.Error(), cause) || !strings.HasSuffix(err.Error(), "run: make bench TABLES=dns") {
+			t.Errorf("got %v, want %q and the command", err, cause)
+		}
+		got := allPages(t, root)
+		if strings.Contains(got, "refused row") || strings.Contains(got, "older row") || !strings.Contains(got, "good row") {
+			t.Errorf("%s: the refused table must stay, and the other table must be written", cause)
+		}
+	}
+}
+
 func TestTableWithoutResultStays(t *testing.T) {
 	kept := "text\n" + beginMark + "a -->\nold\n" + endMark + "\n" + beginMark + "b -->\n"
 	got, err := fill(kept+"old\n"+endMark+"\ntext", map[string]string{"b": "new\n"})
@@ -92,14 +141,15 @@ func TestTableWithoutResultStays(t *testing.T) {
 
 func TestMistakesChangeNoPage(t *testing.T) {
 	with := func(file, content string) string {
-		root := checkout(t, table("cluster"))
+		root := checkout(t, result("dns"))
 		must(t, os.WriteFile(filepath.Join(root, file), []byte(content), 0o644))
 		return root
 	}
 	for want, root := range map[string]string{
 		"has no results":      checkout(t),
-		"no page has a place": checkout(t, table("cluster"), table("songs")),
-		"correct areas":       checkout(t, table(figures.Conformance, []string{"[sig-new] a [Conformance]", "passed"})),
+		"no page has a place": checkout(t, result("dns"), result("songs")),
+		"correct headlines":   checkout(t, result("cluster", "renamed")),
+		"correct areas":       checkout(t, conformance("abc", map[string]string{"[sig-new] a": "passed"})),
 		"measure again":       with(figures.Dir+"/cut.json", "{"),
 		"has no end":          with("docs/reference/conformance.md", beginMark+"a -->\n"+beginMark+"b -->\n"+endMark),
 	} {

@@ -3,14 +3,11 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
-	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,58 +23,39 @@ import (
 )
 
 const (
-	applies    = 20
-	settleTime = 200 * time.Millisecond // the previous Ingress gets its status
+	newIngresses = 20
+	settleTime   = 200 * time.Millisecond // the previous Ingress gets its status
 )
 
-// measureCluster gives a local cluster the sites, and then applies further Ingresses one by one.
-func measureCluster(ctx context.Context, dir string) (table figures.Table, err error) {
+// measureCluster gives a local cluster the sites, and then creates further Ingresses one by one.
+func measureCluster(ctx context.Context, dir string, table *figures.Table) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	programs, err := harness.FindPrograms()
 	if err != nil {
-		return table, err
+		return err
 	}
 	c, err := harness.Up(ctx, programs, fmt.Sprint("web-", os.Getpid()), harness.Size{Servers: 3, Agents: 3}, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return table, err
+		return err
 	}
 	defer func() { err = errors.Join(err, c.Down(context.WithoutCancel(ctx))) }()
 	if _, err := c.Kubectl(ctx, "run", "whoami", "--image=holt.local/whoami:1", "--port=8080", "--expose"); err != nil {
-		return table, err
+		return err
 	}
-	before, _, beforeErr := figures.Memory(c.Agents()[0].PID)
-	if err := errors.Join(beforeErr, createSites(ctx, c, dir)); err != nil {
-		return table, err
+	if err := createSites(ctx, c, dir); err != nil {
+		return err
 	}
-	var fromKubectl, fromRequest, kubectlAlone []time.Duration
-	for i := range applies {
-		took, err := untilServed(ctx, c, fmt.Sprintf("created-%d.test", i), func(in *networkingv1.Ingress) error { return createIngress(ctx, c, in) })
-		if fromRequest = append(fromRequest, took); err != nil {
-			return table, err
+	for i := range newIngresses {
+		took, err := untilServed(ctx, c, fmt.Sprintf("created-%d.test", i))
+		if err != nil {
+			return err
 		}
-		took, err = untilServed(ctx, c, fmt.Sprintf("applied-%d.test", i), func(in *networkingv1.Ingress) error { return apply(ctx, c, dir, in) })
-		if fromKubectl = append(fromKubectl, took); err != nil {
-			return table, err
-		}
-		time.Sleep(settleTime)
-		start := time.Now()
-		if err := apply(ctx, c, dir, ingress("dry.test"), "--dry-run=client"); err != nil {
-			return table, err
-		}
-		kubectlAlone = append(kubectlAlone, time.Since(start))
+		table.AddTimes("create of an Ingress to its first answer on all nodes", holtColumn, took)
 	}
-	after, _, err := figures.Memory(c.Agents()[0].PID)
-	row := func(name string, took []time.Duration) []string {
-		return []string{name, number(milliseconds(figures.Percentile(took, 50))), number(milliseconds(slices.Max(took)))}
-	}
-	return figures.Table{Name: "web-cluster", Header: []string{"figure", "median", "worst"}, Rows: [][]string{
-		row("request that creates an Ingress to the first answer on all nodes, ms", fromRequest),
-		row("start of kubectl apply to the first answer on all nodes, ms", fromKubectl),
-		row("kubectl apply --dry-run=client, which writes nothing, ms", kubectlAlone),
-		{"agent's memory without sites, MiB", number(float64(before) / (1 << 20))},
-		{fmt.Sprintf("agent's memory with %d routes and certificates, MiB", *sites), number(float64(after) / (1 << 20))},
-	}}, err
+	resident, _, err := figures.Memory(c.Agents()[0].PID)
+	table.AddReading(fmt.Sprintf("memory of a whole agent with %d sites", sites), holtColumn, figures.Bytes, float64(resident))
+	return err
 }
 
 func ingress(host string) *networkingv1.Ingress {
@@ -107,20 +85,11 @@ func createIngress(ctx context.Context, c *harness.Cluster, in *networkingv1.Ing
 	return store(ctx, c, networkingv1.SchemeGroupVersion.WithResource("ingresses"), in)
 }
 
-func apply(ctx context.Context, c *harness.Cluster, dir string, in *networkingv1.Ingress, flags ...string) error {
-	file := filepath.Join(dir, "ingress.json")
-	data, err := json.Marshal(in)
-	if err = errors.Join(err, os.WriteFile(file, data, 0o600)); err == nil {
-		_, err = c.Kubectl(ctx, append([]string{"apply", "-f", file}, flags...)...)
-	}
-	return err
-}
-
 // createSites returns when the sites are served and have their status.
 func createSites(ctx context.Context, c *harness.Cluster, dir string) error {
 	var writers errgroup.Group
 	writers.SetLimit(32)
-	for site := range *sites {
+	for site := range sites {
 		writers.Go(func() error {
 			both, err := os.ReadFile(pemFile(dir, site))
 			if err != nil {
@@ -138,9 +107,9 @@ func createSites(ctx context.Context, c *harness.Cluster, dir string) error {
 		return err
 	}
 	return harness.Await(ctx, "the sites are served", func(ctx context.Context) error {
-		host := hostName(*sites - 1)
+		host := hostName(sites - 1)
 		for _, node := range c.Agents() {
-			if err := get(ctx, newTransport(host, true), "https://"+node.Address, host); err != nil {
+			if err := get(ctx, newTransport(host), "https://"+node.Address, host); err != nil {
 				return err
 			}
 		}
@@ -154,14 +123,14 @@ func createSites(ctx context.Context, c *harness.Cluster, dir string) error {
 	})
 }
 
-// untilServed measures from the call of create until every node has given the pod's answer.
-func untilServed(ctx context.Context, c *harness.Cluster, host string, create func(*networkingv1.Ingress) error) (time.Duration, error) {
+// untilServed measures from the create of an Ingress until every node has given the pod's answer.
+func untilServed(ctx context.Context, c *harness.Cluster, host string) (time.Duration, error) {
 	time.Sleep(settleTime)
 	transport := new(http.Transport)
 	defer transport.CloseIdleConnections()
 	creator, ctx := errgroup.WithContext(ctx)
 	start := time.Now()
-	creator.Go(func() error { return create(ingress(host)) })
+	creator.Go(func() error { return createIngress(ctx, c, ingress(host)) })
 	for _, node := range c.Agents() {
 		for get(ctx, transport, "http://"+node.Address, host) != nil && ctx.Err() == nil {
 			time.Sleep(2 * time.Millisecond)

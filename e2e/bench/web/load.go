@@ -15,65 +15,49 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/holt-project/holt/e2e/bench/figures"
 )
 
-// sample is the result of a load in which every request succeeded.
-type sample struct {
-	requests          int
-	elapsed, p50, p99 time.Duration
-}
+// window is the length of one load.
+const window = 2 * time.Second
 
+// Each load returns the latencies of its requests, which have all succeeded.
 var loads = []struct {
 	name string
-	run  func(ctx context.Context, dir, addr string) (sample, error)
+	run  func(ctx context.Context, dir, addr string) ([]time.Duration, error)
 }{
-	{"HTTP/1.1, kept alive", func(ctx context.Context, dir, addr string) (sample, error) {
+	{"HTTP/1.1", func(ctx context.Context, dir, addr string) ([]time.Duration, error) {
 		return h2load(ctx, dir, addr, "http/1.1", "--h1", "-c64")
 	}},
-	{"HTTP/2, kept alive", func(ctx context.Context, dir, addr string) (sample, error) {
+	{"HTTP/2", func(ctx context.Context, dir, addr string) ([]time.Duration, error) {
 		return h2load(ctx, dir, addr, "h2", "-c8", "-m8")
 	}},
-	{"HTTP/1.1, new connections", func(ctx context.Context, _, addr string) (sample, error) { return newConnections(ctx, addr, false) }},
-	{"HTTP/2, new connections", func(ctx context.Context, _, addr string) (sample, error) { return newConnections(ctx, addr, true) }},
+	{"new connections", func(ctx context.Context, _, addr string) ([]time.Duration, error) { return newConnections(ctx, addr) }},
 }
 
-func sampleOf(latencies []time.Duration, elapsed time.Duration) (sample, error) {
-	if len(latencies) == 0 {
-		return sample{}, errors.New("no request was answered")
-	}
-	warm := latencies[len(latencies)/10:] // the first requests wait for the handshakes of all connections
-	return sample{len(latencies), elapsed, figures.Percentile(warm, 50), figures.Percentile(warm, 99)}, nil
-}
-
-func h2load(ctx context.Context, dir, addr, protocol string, args ...string) (sample, error) {
+func h2load(ctx context.Context, dir, addr, protocol string, args ...string) ([]time.Duration, error) {
 	file := filepath.Join(dir, "h2load.log")
 	defer os.Remove(file)
-	args = append(args, fmt.Sprint("-D", *seconds), "--log-file", file, "--connect-to", addr, "https://"+hostName(0))
+	args = append(args, fmt.Sprint("-D", window.Seconds()), "--log-file", file, "--connect-to", addr, "https://"+hostName(0))
 	out, err := exec.CommandContext(ctx, "h2load", args...).CombinedOutput()
 	log, readErr := os.ReadFile(file)
 	if err != nil || readErr != nil || !strings.Contains(string(out), " 0 failed, 0 errored") || !strings.Contains(string(out), "protocol: "+protocol) {
-		return sample{}, errors.Join(err, readErr, fmt.Errorf("h2load failed:\n%s", out))
+		return nil, errors.Join(err, readErr, fmt.Errorf("h2load failed:\n%s", out))
 	}
 	var latencies []time.Duration
 	for line := range strings.Lines(string(log)) {
 		_, micros, _ := strings.Cut(strings.TrimSpace(line), "\t200\t")
 		latency, err := time.ParseDuration(micros + "us")
 		if err != nil {
-			return sample{}, fmt.Errorf("h2load logged %q", line)
+			return nil, fmt.Errorf("h2load logged %q", line)
 		}
 		latencies = append(latencies, latency)
 	}
-	return sampleOf(latencies, time.Duration(*seconds)*time.Second)
+	return latencies, nil
 }
 
-// newTransport makes a full handshake with X25519 for each request.
-func newTransport(host string, http2 bool) *http.Transport {
-	var protocols http.Protocols
-	protocols.SetHTTP1(!http2)
-	protocols.SetHTTP2(http2)
-	return &http.Transport{Protocols: &protocols, DisableKeepAlives: true, TLSClientConfig: &tls.Config{
+// newTransport makes a full handshake with X25519 for each request, and speaks HTTP/1.1.
+func newTransport(host string) *http.Transport {
+	return &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{
 		ServerName: host, InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519},
 	}}
 }
@@ -97,14 +81,14 @@ func get(ctx context.Context, transport *http.Transport, url, host string) error
 	return fmt.Errorf("%s at %s answers %s", host, url, answer.Status)
 }
 
-func newConnections(ctx context.Context, addr string, http2 bool) (sample, error) {
+func newConnections(ctx context.Context, addr string) ([]time.Duration, error) {
 	var latencies [16][]time.Duration
 	var clients errgroup.Group
 	start := time.Now()
 	for i := range latencies {
 		clients.Go(func() error {
-			transport := newTransport(hostName(0), http2)
-			for begin := time.Now(); begin.Sub(start) < time.Second; begin = time.Now() {
+			transport := newTransport(hostName(0))
+			for begin := time.Now(); begin.Sub(start) < window; begin = time.Now() {
 				if err := get(ctx, transport, "https://"+addr, hostName(0)); err != nil {
 					return err
 				}
@@ -113,8 +97,6 @@ func newConnections(ctx context.Context, addr string, http2 bool) (sample, error
 			return nil
 		})
 	}
-	if err := clients.Wait(); err != nil {
-		return sample{}, err
-	}
-	return sampleOf(slices.Concat(latencies[:]...), time.Since(start))
+	err := clients.Wait()
+	return slices.Concat(latencies[:]...), err
 }

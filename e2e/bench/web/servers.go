@@ -55,7 +55,8 @@ func (s *servers) start(ctx context.Context) error {
 	}
 	for i, command := range []func(string) ([]string, error){
 		func(addr string) ([]string, error) {
-			return []string{self, "-serve", s.dir, "-sites", fmt.Sprint(*sites), "-cpuprofile", *profile, addr, backend.addr}, nil
+			quick := fmt.Sprint("-quick=", settings.Quick)
+			return []string{self, "-serve", s.dir, quick, "-cpuprofile", *profile, addr, backend.addr}, nil
 		},
 		func(addr string) ([]string, error) { return s.haproxy(addr, backend.addr) },
 		func(addr string) ([]string, error) { return s.nginx("proxy", s.nginxSites(addr, backend.addr)) },
@@ -111,7 +112,7 @@ func (s *servers) stop() {
 	pinSelf(s.cores)
 }
 
-func (s *servers) nginx(name, sites string) ([]string, error) {
+func (s *servers) nginx(name, blocks string) ([]string, error) {
 	file := filepath.Join(s.dir, name+".conf")
 	return []string{"nginx", "-p", s.dir, "-e", "stderr", "-c", file}, os.WriteFile(file, fmt.Appendf(nil, `
 error_log stderr error; daemon off; master_process off; pid %s.pid;
@@ -119,7 +120,7 @@ events { worker_connections 1000; }
 http {
 	access_log off; keepalive_requests 100000000; server_names_hash_max_size 65536; server_names_hash_bucket_size 128;
 	%s
-}`, name, sites), 0o600)
+}`, name, blocks), 0o600)
 }
 
 // The peers send the backend the same headers as Holt does.
@@ -136,7 +137,7 @@ func (s *servers) nginxSites(addr, backend string) string {
 	proxy_set_header X-Forwarded-Proto $scheme;
 	proxy_set_header X-Real-IP $remote_addr;
 	proxy_set_header X-Request-ID $request_id;`)
-	for site := range *sites {
+	for site := range sites {
 		config = fmt.Appendf(config, `
 	upstream site%[1]d { server %[2]s; keepalive 128; keepalive_requests 100000000; }
 	server { listen %[3]s ssl http2; server_name %[4]s; ssl_certificate %[5]s; ssl_certificate_key %[5]s; location / { proxy_pass http://site%[1]d; } }`,
@@ -168,7 +169,7 @@ frontend sites
 	http-request set-header X-Request-ID %%[uuid]
 	use_backend %%[req.hdr(host),host_only]
 `, addr, s.dir)
-	for site := range *sites {
+	for site := range sites {
 		config = fmt.Appendf(config, "backend %s\n\tserver pod %s\n", hostName(site), backend)
 	}
 	file := filepath.Join(s.dir, "haproxy.cfg")

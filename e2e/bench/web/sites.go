@@ -35,7 +35,7 @@ func writeCertificates(dir string) error {
 	if err := os.Mkdir(filepath.Join(dir, "certs"), 0o700); err != nil {
 		return err
 	}
-	for site := range *sites {
+	for site := range sites {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 		if err != nil {
 			return err
@@ -61,7 +61,7 @@ func serveSites(ctx context.Context, dir, listen, backend string) error {
 		return err
 	}
 	listener := routing.Listener{Port: local.Port(), Protocol: routing.HTTPS}
-	for site := range *sites {
+	for site := range sites {
 		name := hostName(site)
 		both, err := os.ReadFile(pemFile(dir, site))
 		if err := errors.Join(err, proxy.SetCertificate(name, both, both)); err != nil {

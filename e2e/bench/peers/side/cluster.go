@@ -3,7 +3,6 @@ package side
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -35,10 +34,6 @@ type system interface {
 	programs() []program
 	// administrator is an identity of the group system:masters. It may have to be awaited until the cluster has begun.
 	administrator() (pki.Identity, error)
-	// leads reports whether a process leads the others.
-	leads(ctx context.Context, c *http.Client, p program) (bool, error)
-	// whole fails while a process that works does not count yet in the election of a leader.
-	whole(ctx context.Context, c *http.Client, p program) error
 }
 
 // Cluster is one side, running or not.
@@ -54,7 +49,7 @@ func newCluster(dir string, s system) *Cluster {
 	return &Cluster{dir: dir, system: s, running: map[string]*process{}}
 }
 
-// Start starts every process that does not run, and returns at once unless one has to wait for another.
+// Start starts every process, and returns at once unless one has to wait for another.
 func (c *Cluster) Start(ctx context.Context) error {
 	for _, p := range c.system.programs() {
 		if err := c.start(ctx, p); err != nil {
@@ -65,9 +60,6 @@ func (c *Cluster) Start(ctx context.Context) error {
 }
 
 func (c *Cluster) start(ctx context.Context, p program) error {
-	if c.running[p.name] != nil {
-		return nil
-	}
 	if p.after != "" {
 		err := c.await(ctx, p.after, func() error { _, err := os.Stat(p.after); return err })
 		if err != nil {
@@ -143,43 +135,15 @@ func (c *Cluster) await(ctx context.Context, what string, probe func() error) er
 // TLS is the administrator's, once the cluster was ready.
 func (c *Cluster) TLS() *tls.Config { return c.tls.Clone() }
 
-// APIs are the base URLs at which the Kubernetes API is served by processes that run.
+// APIs are the base URLs at which the Kubernetes API is served.
 func (c *Cluster) APIs() []string {
 	var urls []string
 	for _, p := range c.system.programs() {
-		if p.api != "" && c.running[p.name] != nil {
+		if p.api != "" {
 			urls = append(urls, p.api)
 		}
 	}
 	return urls
-}
-
-// KillLeader ends the process that leads, as a crash does, once the others can do without it.
-func (c *Cluster) KillLeader(ctx context.Context) error {
-	for _, p := range c.system.programs() {
-		if err := c.await(ctx, p.name, func() error { return c.system.whole(ctx, c.client, p) }); err != nil {
-			return err
-		}
-	}
-	var leader string
-	err := c.await(ctx, "a leader", func() error {
-		var failed error
-		for _, p := range c.system.programs() {
-			leads, err := c.system.leads(ctx, c.client, p)
-			if leads {
-				leader = p.name
-				return nil
-			}
-			failed = errors.Join(failed, err)
-		}
-		return errors.Join(errors.New("nobody leads"), failed)
-	})
-	if err != nil {
-		return err
-	}
-	c.running[leader].kill()
-	delete(c.running, leader)
-	return nil
 }
 
 // CPU is the CPU time of all processes that run, since their start.
@@ -208,21 +172,13 @@ func (c *Cluster) Memory() (int64, error) {
 	return sum, nil
 }
 
-// Stop ends all processes, those that others need last. What they keep stays, and Start starts them again.
-func (c *Cluster) Stop() error {
-	var failed error
-	programs := c.system.programs()
-	for i := range programs {
-		name := programs[len(programs)-1-i].name
-		if p := c.running[name]; p != nil {
-			if err := p.stop(); err != nil {
-				failed = errors.Join(failed, fmt.Errorf("%s: %w", name, err))
-			}
-			delete(c.running, name)
-		}
+// Stop kills all processes.
+func (c *Cluster) Stop() {
+	for name, p := range c.running {
+		p.kill()
+		delete(c.running, name)
 	}
 	if c.client != nil {
 		c.client.CloseIdleConnections()
 	}
-	return failed
 }

@@ -1,10 +1,7 @@
 package side
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"path/filepath"
 
 	"github.com/holt-project/holt/e2e/harness"
@@ -51,25 +48,4 @@ func (h *holt) programs() []program {
 
 func (h *holt) administrator() (pki.Identity, error) {
 	return harness.ReadIdentity(h.data(0, "admin.kubeconfig"))
-}
-
-func (h *holt) leads(ctx context.Context, c *http.Client, p program) (bool, error) {
-	s, err := h.status(ctx, c, p)
-	return s.Leader == p.name, err
-}
-
-func (h *holt) whole(ctx context.Context, c *http.Client, p program) error {
-	s, err := h.status(ctx, c, p)
-	if err == nil && !s.Voter {
-		err = fmt.Errorf("%s has no vote yet", p.name)
-	}
-	return err
-}
-
-func (h *holt) status(ctx context.Context, c *http.Client, p program) (s harness.Status, err error) {
-	body, err := get(ctx, c, p.api+"/holt/v1/status")
-	if err != nil {
-		return s, err
-	}
-	return s, json.Unmarshal(body, &s)
 }

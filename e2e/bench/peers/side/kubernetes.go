@@ -1,11 +1,8 @@
 package side
 
 import (
-	"bytes"
-	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -206,16 +203,3 @@ func (k *kubernetes) server() program {
 		},
 	}
 }
-
-// leads asks a member's metrics.
-func (k *kubernetes) leads(ctx context.Context, c *http.Client, p program) (bool, error) {
-	base, isMember := strings.CutSuffix(p.ready, "/readyz")
-	if !isMember || p.api != "" {
-		return false, nil
-	}
-	body, err := get(ctx, c, base+"/metrics")
-	return bytes.Contains(body, []byte("\netcd_server_is_leader 1\n")), err
-}
-
-// whole implements system: a member of etcd that serves has a vote, since all are there from the beginning.
-func (*kubernetes) whole(context.Context, *http.Client, program) error { return nil }

@@ -2,17 +2,12 @@ package side
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
 	"strings"
 	"syscall"
-	"time"
 )
-
-// stopTimeout bounds a graceful end; who takes longer is killed.
-const stopTimeout = 10 * time.Second
 
 // lastWords is how much of a log an error quotes, in bytes.
 const lastWords = 2000
@@ -62,23 +57,10 @@ func (p *process) run(command []string, started chan<- error) {
 
 // kill ends the process as a crash does, and waits until it is gone.
 func (p *process) kill() {
-	_ = syscall.Kill(p.pid, syscall.SIGKILL) // fails only if it has ended
+	if p.ended() == nil {
+		_ = syscall.Kill(p.pid, syscall.SIGKILL) // fails only if it has ended
+	}
 	<-p.done
-}
-
-// stop asks the process to end.
-func (p *process) stop() error {
-	if p.ended() != nil {
-		return nil
-	}
-	_ = syscall.Kill(p.pid, syscall.SIGTERM) // fails only if it has ended
-	select {
-	case <-p.done:
-		return nil
-	case <-time.After(stopTimeout):
-		p.kill()
-		return fmt.Errorf("process %d did not end by itself: %s", p.pid, p.words())
-	}
 }
 
 // ended returns an error with its last words if the process has ended.

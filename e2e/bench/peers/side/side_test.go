@@ -30,9 +30,7 @@ func TestAProcessThatEndsSaysWhy(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "the disk is full") || !strings.Contains(err.Error(), "server-1") {
 		t.Errorf("got %v", err)
 	}
-	if err := c.Stop(); err != nil {
-		t.Error(err)
-	}
+	c.Stop()
 }
 
 func TestStopEndsWhatRuns(t *testing.T) {
@@ -50,9 +48,7 @@ func TestStopEndsWhatRuns(t *testing.T) {
 	if urls := c.APIs(); len(urls) != 1 {
 		t.Errorf("the API is at %v, want one", urls)
 	}
-	if err := c.Stop(); err != nil {
-		t.Error(err)
-	}
+	c.Stop()
 	if cpu, err := c.CPU(); err != nil || cpu != time.Duration(0) {
 		t.Errorf("what runs has taken %s, error %v; nothing should run", cpu, err)
 	}
@@ -64,7 +60,5 @@ func TestAProgramThatIsMissing(t *testing.T) {
 	if err := c.Start(t.Context()); err == nil {
 		t.Error("it was started")
 	}
-	if err := c.Stop(); err != nil {
-		t.Error(err)
-	}
+	c.Stop()
 }

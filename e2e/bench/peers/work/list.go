@@ -11,37 +11,23 @@ import (
 )
 
 // minLists is how many lists there are at least, for their median.
-const minLists = 9
+const minLists = 5
 
-// Lists is what lists took.
-type Lists struct {
-	Rate
-	Median time.Duration
-	Size   int64 // of one, in bytes
-}
-
-// List has the first client list again and again for the window.
-func (l Load) List(ctx context.Context, r Request) (Lists, error) {
+// List has the first client list again and again for the window, and returns the median time.
+func (l Load) List(ctx context.Context, r Request) (time.Duration, error) {
 	c := l.Clients[0]
 	if _, err := c.Do(ctx, r); err != nil { // to warm up
-		return Lists{}, err
+		return 0, err
 	}
-	begin, err := l.meter()
-	if err != nil {
-		return Lists{}, err
-	}
-	var out Lists
 	var took []time.Duration
-	for len(took) < minLists || time.Since(begin.at) < l.Window {
+	for begun := time.Now(); len(took) < minLists || time.Since(begun) < l.Window; {
 		one := time.Now()
-		if out.Size, err = c.Do(ctx, r); err != nil {
-			return Lists{}, err
+		if _, err := c.Do(ctx, r); err != nil {
+			return 0, err
 		}
 		took = append(took, time.Since(one))
 	}
-	end, err := l.meter()
-	out.Rate, out.Median = end.since(begin, int64(len(took))), figures.Percentile(took, 50)
-	return out, err
+	return figures.Percentile(took, 50), nil
 }
 
 // Revision is that of a collection, from which it can be watched.

@@ -6,8 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/holt-project/holt/e2e/bench/figures"
 )
 
 // Load is how work is measured: each client sends one request after the other; what is done in the window counts, and
@@ -24,8 +22,8 @@ type Load struct {
 type Rate struct {
 	Done    int64
 	Elapsed time.Duration
-	// CPU is the time that the servers took, Client the one that this process took.
-	CPU, Client time.Duration
+	// CPU is the time that the servers took.
+	CPU time.Duration
 }
 
 // PerSecond is how much was done in a second.
@@ -111,22 +109,18 @@ func (l Load) sample(ctx context.Context, done *atomic.Int64, over <-chan struct
 
 // reading is what clocks show at one moment.
 type reading struct {
-	at          time.Time
-	cpu, client time.Duration
+	at  time.Time
+	cpu time.Duration
 }
 
 // since is the rate of what was done since an earlier reading.
 func (r reading) since(begin reading, done int64) Rate {
-	return Rate{done, r.at.Sub(begin.at), r.cpu - begin.cpu, r.client - begin.client}
+	return Rate{done, r.at.Sub(begin.at), r.cpu - begin.cpu}
 }
 
 func (l Load) meter() (reading, error) {
 	cpu, err := l.CPU()
-	if err != nil {
-		return reading{}, err
-	}
-	client, err := figures.Own()
-	return reading{time.Now(), cpu, client}, err
+	return reading{time.Now(), cpu}, err
 }
 
 // pause waits for a time, or until all is over.

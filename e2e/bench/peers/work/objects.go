@@ -43,9 +43,6 @@ func (o Objects) path(n int64) string { return o.Path + "/" + o.name(n) }
 // Get reads an object.
 func (o Objects) Get(n int64) Request { return Request{Method: http.MethodGet, Path: o.path(n)} }
 
-// Delete deletes an object.
-func (o Objects) Delete(n int64) Request { return Request{Method: http.MethodDelete, Path: o.path(n)} }
-
 // List lists all objects, as a media type.
 func (o Objects) List(accept string) Request {
 	return Request{Method: http.MethodGet, Path: o.Path, Accept: accept}
@@ -53,24 +50,15 @@ func (o Objects) List(accept string) Request {
 
 // CreateConfigMap makes one of 1 KiB.
 func (o Objects) CreateConfigMap(n int64) Request {
-	return Request{Method: http.MethodPost, Path: o.Path, Type: JSON, Body: o.configMap(n, 0)}
+	body := fmt.Appendf(make([]byte, 0, 2*payload),
+		`{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s"},"data":{"generation":"0","config":%s}}`, o.name(n), quoted)
+	return Request{Method: http.MethodPost, Path: o.Path, Type: JSON, Body: body}
 }
 
-// UpdateConfigMap replaces one by another generation of it: servers skip updates that change nothing.
-func (o Objects) UpdateConfigMap(n, generation int64) Request {
-	return Request{Method: http.MethodPut, Path: o.path(n), Type: JSON, Body: o.configMap(n, generation)}
-}
-
-// PatchConfigMap makes another generation of one by a merge patch.
+// PatchConfigMap makes another generation of one by a merge patch: servers skip patches that change nothing.
 func (o Objects) PatchConfigMap(n, generation int64) Request {
 	body := fmt.Appendf(nil, `{"data":{"generation":"%d"}}`, generation)
 	return Request{Method: http.MethodPatch, Path: o.path(n), Type: MergePatch, Body: body}
-}
-
-func (o Objects) configMap(n, generation int64) []byte {
-	body := make([]byte, 0, 2*payload)
-	return fmt.Appendf(body, `{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s"},"data":{"generation":"%d","config":%s}}`,
-		o.name(n), generation, quoted)
 }
 
 // CreateNamespace makes a namespace.

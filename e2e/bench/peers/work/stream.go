@@ -3,11 +3,10 @@ package work
 import (
 	"context"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/holt-project/holt/e2e/bench/figures"
 )
 
 const (
@@ -35,8 +34,8 @@ type stream struct {
 type Deliveries struct {
 	// Rate is of events, at as many changes as can be delivered.
 	Rate Rate
-	// P99 is of the times from create to delivery, at a steady rate of changes.
-	P99 time.Duration
+	// Times are from create to delivery, at a steady rate of changes.
+	Times []time.Duration
 }
 
 // Deliver has ConfigMaps created that many watches see. First as fast as all of them get their events, for the rate, and
@@ -54,15 +53,8 @@ func (l Load) Deliver(ctx context.Context, o Objects, watches int, steady float6
 	if e := w.Stop(); e != nil {
 		return d, e // why the changes did not arrive
 	}
-	if err != nil {
-		return d, err
-	}
-	var all []time.Duration
-	for _, one := range s.times {
-		all = append(all, one...)
-	}
-	d.P99 = figures.Percentile(all, 99)
-	return d, nil
+	d.Times = slices.Concat(s.times...)
+	return d, err
 }
 
 func (s *stream) measure(ctx context.Context, l Load, steady float64) (Deliveries, error) {

@@ -106,8 +106,8 @@ func TestRequestsAreWhatServersExpect(t *testing.T) {
 	f := &fake{}
 	c := serve(t, f, 1).Clients[0]
 	for _, r := range []work.Request{
-		objects.CreateConfigMap(1), objects.UpdateConfigMap(1, 2), objects.PatchConfigMap(1, 3), objects.Get(1),
-		objects.Delete(1), objects.List(work.Protobuf), objects.CreatePod(4), work.CreateNamespace("n"),
+		objects.CreateConfigMap(1), objects.PatchConfigMap(1, 3), objects.Get(1),
+		objects.List(work.Protobuf), objects.CreatePod(4), work.CreateNamespace("n"),
 	} {
 		if _, err := c.Do(t.Context(), r); err != nil {
 			t.Fatal(err)
@@ -115,9 +115,9 @@ func TestRequestsAreWhatServersExpect(t *testing.T) {
 	}
 	const one = "/api/v1/namespaces/n/configmaps"
 	want := []string{
-		"HTTP/2.0 POST " + one + " application/json", "HTTP/2.0 PUT " + one + "/x-00000001 application/json",
+		"HTTP/2.0 POST " + one + " application/json",
 		"HTTP/2.0 PATCH " + one + "/x-00000001 application/merge-patch+json", "HTTP/2.0 GET " + one + "/x-00000001",
-		"HTTP/2.0 DELETE " + one + "/x-00000001", "HTTP/2.0 GET " + one, "HTTP/2.0 POST " + one + " application/json",
+		"HTTP/2.0 GET " + one, "HTTP/2.0 POST " + one + " application/json",
 		"HTTP/2.0 POST /api/v1/namespaces application/json",
 	}
 	if got := strings.Join(f.requests, "\n"); got != strings.Join(want, "\n") {
@@ -164,16 +164,16 @@ func TestAFailureEndsTheWork(t *testing.T) {
 	}
 }
 
-func TestListCountsBytes(t *testing.T) {
+func TestListTakesItsTime(t *testing.T) {
 	got, err := serve(t, &fake{}, 1).List(t.Context(), objects.List(work.JSON))
-	if err != nil || got.Size != int64(len(`{"metadata":{"resourceVersion":"7"}}`)) || got.Median <= 0 {
+	if err != nil || got <= 0 {
 		t.Errorf("got %+v, error %v", got, err)
 	}
 }
 
 func TestEveryChangeIsDeliveredToEveryWatch(t *testing.T) {
 	d, err := serve(t, &fake{}, 4).Deliver(t.Context(), objects, 10, 500)
-	if err != nil || d.P99 <= 0 { // what was delivered in a window so short is left to chance
+	if err != nil || len(d.Times) == 0 || len(d.Times)%10 != 0 { // each change has a time for each watch
 		t.Errorf("got %+v, error %v", d, err)
 	}
 }

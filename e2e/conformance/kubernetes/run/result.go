@@ -20,10 +20,9 @@ func (s selection) saveResult(run figures.Result, r report) error {
 	if filepath.Base(s.list) == "quick.txt" {
 		return nil
 	}
-	table := figures.Table{Name: figures.Conformance, Header: []string{"test", "outcome"}}
+	run.Outcomes = map[string]string{}
 	for _, test := range r {
-		table.Rows = append(table.Rows, []string{test.name, test.outcome})
+		run.Outcomes[test.name] = test.outcome
 	}
-	run.Tables = []figures.Table{table}
 	return run.Save(figures.Dir)
 }

@@ -18,11 +18,11 @@ import (
 )
 
 // runc measures what others take for the same container, without any pod around it: "runc run", until the command has
-// begun. It has nothing to say where runc is not installed.
+// begun.
 func (b *bench) runc(ctx context.Context) (_ []time.Duration, err error) {
 	program, err := exec.LookPath("runc")
 	if err != nil {
-		return nil, nil
+		return nil, fmt.Errorf("%w; make bench installs it", err)
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(b.programs.Holt), "bench-runc-")
 	if err != nil {

@@ -24,29 +24,29 @@ const (
 )
 
 // streams measures exec, and how fast and how soon logs come through the API.
-func (b *bench) streams(ctx context.Context) ([]row, error) {
+func (b *bench) streams(ctx context.Context) error {
 	if err := b.running(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	load, err := streams.New(b.cluster)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	execs, err := execTimes(ctx, load)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	b.table.AddTimes("exec of a short command", holt, execs...)
 	lines, err := lineTimes(ctx, load)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	speeds, err := logSpeeds(ctx, load)
-	if err != nil {
-		return nil, err
-	}
-	return []row{durations("exec of a short command", execs), durations("a line written until a client that follows has it", lines), speeds}, nil
+	b.table.AddTimes("a log line, from the container to a client that follows", holt, lines...)
+	logs, err := logTimes(ctx, load)
+	b.table.AddTimes(fmt.Sprintf("a log of %d MB through the API", logSize), holt, logs...)
+	return err
 }
 
 func execTimes(ctx context.Context, load *streams.Load) ([]time.Duration, error) {
@@ -90,27 +90,26 @@ func lineTimes(ctx context.Context, load *streams.Load) ([]time.Duration, error)
 	return took, errors.Join(lines.Err(), remove())
 }
 
-func logSpeeds(ctx context.Context, load *streams.Load) (row, error) {
+func logTimes(ctx context.Context, load *streams.Load) ([]time.Duration, error) {
 	remove, err := load.Pod(ctx, "talker", "say", strconv.Itoa(logSize), "1000")
 	if err != nil {
-		return row{}, err
+		return nil, err
 	}
 	if err := load.Log(ctx, "talker", true, io.Discard); err != nil { // until it is whole
-		return row{}, err
+		return nil, err
 	}
 	var took []time.Duration
 	for range logRuns {
 		begun, came := time.Now(), counter(0)
 		if err := load.Log(ctx, "talker", false, &came); err != nil {
-			return row{}, err
+			return nil, err
 		}
 		if came != logSize*1e6 {
-			return row{}, fmt.Errorf("a log of %d MB has %d bytes", logSize, came)
+			return nil, fmt.Errorf("a log of %d MB has %d bytes", logSize, came)
 		}
 		took = append(took, time.Since(begun))
 	}
-	speed := func(d time.Duration) string { return fmt.Sprintf("%.0f MB/s", logSize/d.Seconds()) }
-	return row{"a log through the API", []string{speed(figures.Percentile(took, 50)), speed(figures.Percentile(took, 99)), fmt.Sprint(logRuns)}}, remove()
+	return took, remove()
 }
 
 // counter counts bytes.
@@ -122,15 +121,14 @@ func (c *counter) Write(p []byte) (int, error) {
 }
 
 // scale makes as many and as large streams as a cluster has to bear, and tells what its processes weighed at most.
-func (b *bench) scale(ctx context.Context) ([]row, error) {
+func (b *bench) scale(ctx context.Context) error {
 	if err := b.running(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	load, err := streams.New(b.cluster)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var rows []row
 	for _, s := range []struct {
 		what string
 		do   func(context.Context) error
@@ -143,7 +141,7 @@ func (b *bench) scale(ctx context.Context) ([]row, error) {
 		hosts, err := b.cluster.Local.Hosts(bounded)
 		if err != nil {
 			cancel()
-			return nil, err
+			return err
 		}
 		for _, h := range hosts {
 			err = errors.Join(err, figures.ForgetPeak(h.PID))
@@ -152,18 +150,20 @@ func (b *bench) scale(ctx context.Context) ([]row, error) {
 		err = errors.Join(err, s.do(bounded))
 		cancel()
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", s.what, err)
+			return fmt.Errorf("%s: %w", s.what, err)
 		}
-		rows = append(rows, row{s.what, []string{seconds(time.Since(begun))}})
+		b.table.AddTimes(s.what, holt, time.Since(begun))
 		most := map[string]int64{}
 		for _, h := range hosts {
 			peak, err := figures.Peak(h.PID)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			most[h.Role] = max(most[h.Role], peak)
 		}
-		rows = append(rows, row{"  most memory of a server, of an agent", []string{megabytes(most[localcluster.RoleServer]), megabytes(most[localcluster.RoleAgent])}})
+		for _, role := range []string{localcluster.RoleServer, localcluster.RoleAgent} {
+			b.table.AddReading(s.what+": peak memory, "+role, holt, figures.Bytes, float64(most[role]))
+		}
 	}
-	return rows, nil
+	return nil
 }

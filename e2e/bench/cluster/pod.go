@@ -13,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 )
@@ -23,28 +22,22 @@ import (
 const podRuns = 30
 
 // pod measures from the call that creates a pod until a watch shows that it runs.
-func (b *bench) pod(ctx context.Context) ([]row, error) {
+func (b *bench) pod(ctx context.Context) error {
 	if err := b.running(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	var took []time.Duration
 	for i := range podRuns + 2 {
-		d, err := b.runPod(ctx, fmt.Sprintf("pod-%d", i))
+		took, err := b.runPod(ctx, fmt.Sprintf("pod-%d", i))
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if i >= 2 { // one for each worker
-			took = append(took, d)
+		if i >= 2 { // one for each node
+			b.table.AddTimes("one pod, from create to Running", holt, took)
 		}
 	}
-	rows := []row{durations("create to Running of one pod, image present", took)}
 	alone, err := b.runc(ctx)
-	if err != nil || len(alone) == 0 {
-		return rows, err
-	}
-	ratio := float64(figures.Percentile(took, 50)) / float64(figures.Percentile(alone, 50))
-	return append(rows, durations("runc run of the same container", alone),
-		row{"a pod against runc run", []string{fmt.Sprintf("%.1f times", ratio)}}), nil
+	b.table.AddTimes("runc run of the same container, without Holt", holt, alone...)
+	return err
 }
 
 func (b *bench) runPod(ctx context.Context, name string) (time.Duration, error) {

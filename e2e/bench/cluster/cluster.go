@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -11,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/localcluster"
 )
 
 const (
@@ -19,39 +19,40 @@ const (
 	whoamiImage = "holt.local/whoami:1"
 )
 
-// up measures from holt up to all nodes Ready. The last cluster is kept.
-func (b *bench) up(ctx context.Context) ([]row, error) {
-	var took []time.Duration
-	for range b.runs {
+// up measures from holt up to all nodes Ready, and then the memory of the idle agents. The last cluster is kept.
+func (b *bench) up(ctx context.Context) error {
+	for range b.Rounds {
 		if err := b.down(); err != nil {
-			return nil, err
+			return err
 		}
 		begun := time.Now()
 		if err := b.start(ctx); err != nil {
-			return nil, err
+			return err
 		}
-		took = append(took, time.Since(begun))
+		b.table.AddTimes("holt up, to all nodes Ready", holt, time.Since(begun))
+		if err := b.idleAgents(ctx); err != nil {
+			return err
+		}
 	}
-	return []row{durations("holt up to all nodes Ready (3 servers, 2 agents)", took)}, nil
+	return nil
 }
 
 // leader measures from the leader's power cut to the first write that another server accepts.
-func (b *bench) leader(ctx context.Context) ([]row, error) {
+func (b *bench) leader(ctx context.Context) error {
 	if err := b.running(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	var took []time.Duration
-	for run := range b.runs {
-		d, err := b.loseLeader(ctx, run, (*localcluster.Cluster).Kill)
+	for run := range b.Rounds {
+		took, err := b.loseLeader(ctx, run)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		took = append(took, d)
+		b.table.AddTimes("leader's power cut to the first write", holt, took)
 	}
-	return []row{durations("leader killed to first accepted write", took)}, nil
+	return nil
 }
 
-func (b *bench) loseLeader(ctx context.Context, run int, kill func(*localcluster.Cluster, context.Context, string) error) (time.Duration, error) {
+func (b *bench) loseLeader(ctx context.Context, run int) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	leader, err := b.cluster.Leader(ctx)
@@ -66,10 +67,10 @@ func (b *bench) loseLeader(ctx context.Context, run int, kill func(*localcluster
 	if err := harness.WriteConfigMap(ctx, b.cluster.At(other), namespace, fmt.Sprintf("before-%d", run)); err != nil {
 		return 0, err
 	}
-	if err := kill(b.cluster.Local, ctx, leader); err != nil {
+	lost := time.Now() // Kill cuts the cable first, and then takes a while to clean up
+	if err := b.cluster.Local.Kill(ctx, leader); err != nil {
 		return 0, err
 	}
-	lost := time.Now()
 	err = harness.Await(ctx, "a write is accepted", func(ctx context.Context) error {
 		name := fmt.Sprintf("after-%d-%d", run, time.Since(lost).Microseconds())
 		return harness.WriteConfigMap(ctx, b.cluster.At(other), namespace, name)
@@ -85,32 +86,30 @@ func (b *bench) loseLeader(ctx context.Context, run int, kill func(*localcluster
 	return took, err
 }
 
-// worker measures from a worker's power cut until its pods are replaced and answer elsewhere.
-func (b *bench) worker(ctx context.Context) ([]row, error) {
+// node measures from a node's power cut until its pods are replaced and answer elsewhere.
+func (b *bench) node(ctx context.Context) error {
 	if err := b.running(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	if err := b.cluster.API.Create(ctx, harness.Services, service()); err != nil {
-		return nil, err
+		return err
 	}
-	var ready, served []time.Duration
-	for range b.runs {
-		r, s, err := b.loseWorker(ctx)
+	for range b.Rounds {
+		time.Sleep(rand.N(time.Second)) // evictions fall on whole seconds, so rounds would keep their phase
+		notReady, served, err := b.loseNode(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		ready, served = append(ready, r), append(served, s)
+		b.table.AddTimes("node's power cut to NotReady", holt, notReady)
+		b.table.AddTimes("node's power cut to its pods serving elsewhere", holt, served)
 	}
-	return []row{
-		durations("worker killed to node NotReady", ready),
-		durations("worker killed to its pods replaced and serving", served),
-	}, nil
+	return nil
 }
 
-// replicas of the Deployment that loses a worker; half of them are on it.
+// replicas of the Deployment that loses a node; half of them are on it.
 const replicas = 4
 
-func (b *bench) loseWorker(ctx context.Context) (notReady, served time.Duration, err error) {
+func (b *bench) loseNode(ctx context.Context) (notReady, served time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	c := b.cluster
@@ -125,10 +124,10 @@ func (b *bench) loseWorker(ctx context.Context) (notReady, served time.Duration,
 	if err != nil {
 		return 0, 0, err
 	}
+	lost := time.Now()
 	if err := c.Local.Kill(ctx, victim.Name); err != nil {
 		return 0, 0, err
 	}
-	lost := time.Now()
 	if err := c.AwaitNode(ctx, victim.Name, false); err != nil {
 		return 0, 0, err
 	}

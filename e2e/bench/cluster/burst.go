@@ -13,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 )
@@ -28,38 +27,33 @@ const (
 
 // burst measures many pods at once on one node: until all run, what they take while they do nothing, and until all are
 // gone. Their process ends when it is asked to.
-func (b *bench) burst(ctx context.Context) ([]row, error) {
+func (b *bench) burst(ctx context.Context) error {
 	if err := b.running(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	node := b.cluster.Agents()[0].Name
-	var up, down []time.Duration
-	var idle []row
-	for run := range b.runs {
+	agent := b.cluster.Agents()[0]
+	for run := range b.Rounds {
 		took, err := b.each(ctx, "ADDED", func(ctx context.Context, i int) error {
-			return b.cluster.API.Create(ctx, harness.PodsKind, oneOfMany(fmt.Sprintf("burst-%d-%d", run, i), node))
+			return b.cluster.API.Create(ctx, harness.PodsKind, oneOfMany(fmt.Sprintf("burst-%d-%d", run, i), agent.Name))
 		}, func(kind string, p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
 		if err != nil {
-			return nil, err
+			return err
 		}
-		up = append(up, took)
+		b.table.AddTimes(fmt.Sprintf("%d pods on one node, from create to Running", burstPods), holt, took)
 		if run == 0 {
-			if idle, err = b.idlePods(ctx, node); err != nil {
-				return nil, err
+			if err := b.idlePods(ctx, agent); err != nil {
+				return err
 			}
 		}
 		took, err = b.each(ctx, "DELETED", func(ctx context.Context, i int) error {
 			return b.cluster.API.Delete(ctx, harness.PodsKind, namespace, fmt.Sprintf("burst-%d-%d", run, i), metav1.DeleteOptions{})
 		}, func(kind string, _ *corev1.Pod) bool { return kind == "DELETED" })
 		if err != nil {
-			return nil, err
+			return err
 		}
-		down = append(down, took)
+		b.table.AddTimes(fmt.Sprintf("%d pods, from delete to gone", burstPods), holt, took)
 	}
-	return append([]row{
-		durations(fmt.Sprintf("%d pods at once on one node, to all Running", burstPods), up),
-		durations(fmt.Sprintf("%d pods deleted at once, to all gone", burstPods), down),
-	}, idle...), nil
+	return nil
 }
 
 // each does something for every pod of the burst, and measures until a watch has shown all of them as they are to be.
@@ -107,43 +101,4 @@ func oneOfMany(name, node string) *corev1.Pod {
 	pod.Spec.NodeSelector = map[string]string{corev1.LabelHostname: node}
 	pod.Spec.Containers[0].Args = []string{"-drain", "0s"}
 	return pod
-}
-
-// idlePods measures what an agent takes whose pods do nothing, and what each pod adds to the node's memory: its shim, of
-// what all shims share its part.
-func (b *bench) idlePods(ctx context.Context, node string) ([]row, error) {
-	hosts, err := b.cluster.Local.Hosts(ctx)
-	if err != nil {
-		return nil, err
-	}
-	agent := 0
-	for _, h := range hosts {
-		if h.Name == node {
-			agent = h.PID
-		}
-	}
-	if err := pause(ctx, 4*idle); err != nil { // the start leaves some hundred events to be written
-		return nil, err
-	}
-	before, err := figures.CPU(agent)
-	if err != nil {
-		return nil, err
-	}
-	if err := pause(ctx, idle); err != nil {
-		return nil, err
-	}
-	after, err := figures.CPU(agent)
-	if err != nil {
-		return nil, err
-	}
-	shims, err := shimsOf(b.cluster.Local.Name() + "/" + node)
-	if err != nil {
-		return nil, err
-	}
-	rows, err := weigh(fmt.Sprintf("a shim, of %d pods", burstPods), shims)
-	if err != nil {
-		return nil, err
-	}
-	share := fmt.Sprintf("%.1f %%", 100*(after-before).Seconds()/idle.Seconds())
-	return append([]row{{fmt.Sprintf("an agent with %d idle pods, of one core", burstPods), []string{share}}}, rows...), nil
 }

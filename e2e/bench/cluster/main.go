@@ -5,8 +5,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,83 +17,74 @@ import (
 // patience bounds everything that is measured.
 const patience = 2 * time.Minute
 
-func main() {
-	harness.Main("bench", func(ctx context.Context) error { return run(ctx, os.Args[1:], os.Stdout) })
-}
+// holt is the table's only column.
+const holt = 0
 
 // bench is one run of the command.
 type bench struct {
+	figures.Run
+	table    *figures.Table
 	programs harness.Programs
-	runs     int
 	// cluster is the one that most figures are taken from; nil until it is needed.
 	cluster *harness.Cluster
 	started int // clusters so far
 }
 
-// measures are in the order in which they do least harm to each other: a memory that is idle comes before the load.
+// measures are in the order in which they do least harm to each other. A new leader would delay the eviction of a node's pods.
 var measures = []struct {
 	name    string
-	measure func(*bench, context.Context) ([]row, error)
+	measure func(*bench, context.Context) error
 	asked   bool // measured only when it is asked for: it takes minutes
 }{
 	{"size", (*bench).size, false},
 	{"up", (*bench).up, false},
-	{"memory", (*bench).memory, false},
 	{"pod", (*bench).pod, false},
 	{"burst", (*bench).burst, false},
 	{"streams", (*bench).streams, false},
 	{"scale", (*bench).scale, true},
+	{"node", (*bench).node, false},
 	{"leader", (*bench).leader, false},
-	{"worker", (*bench).worker, false},
-	{"images", (*bench).images, false},
 }
 
-func run(ctx context.Context, args []string, out io.Writer) (err error) {
+func main() { harness.Main("cluster", run) }
+
+func run(ctx context.Context) (err error) {
 	var names []string
 	for _, m := range measures {
 		names = append(names, m.name)
 	}
-	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	runs := flags.Int("runs", 3, "how often a start and the loss of a host are measured")
-	only := flags.String("only", "", "measure only this: "+strings.Join(names, ", "))
-	against := flags.String("against", "", "only compare the loss of hosts with this earlier binary")
-	if err := flags.Parse(args); err != nil {
+	b := &bench{Run: figures.Run{Rounds: 7}, table: &figures.Table{Name: "cluster", Columns: []string{"Holt"}}}
+	only := flag.String("only", "", "measure only this: "+strings.Join(names, ", "))
+	if err := b.Parse(flag.CommandLine, os.Args[1:]); err != nil {
 		return err
 	}
-	if flags.NArg() > 0 || *runs < 1 || *only != "" && *against != "" {
-		return errors.New("usage: bench [-runs N] [-only NAME | -against BINARY], N at least 1")
+	if flag.NArg() > 0 || *only != "" && !slices.Contains(names, *only) {
+		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s]", strings.Join(names, "|"))
 	}
-	b := &bench{runs: *runs}
 	if b.programs, err = harness.FindPrograms(); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.down()) }()
-	result := figures.Begin("go run ./e2e/bench", args...)
-	if _, err := fmt.Fprintf(out, "%s\n\n", result.Machine); err != nil {
-		return err
-	}
-	if *against != "" {
-		return b.compareFailovers(ctx, *against, result, out)
-	}
-	var rows []row
-	for _, m := range measures {
-		if *only != m.name && (*only != "" || m.asked) {
-			continue
+	return b.Measure(ctx, b.table, func(ctx context.Context) error {
+		for _, m := range measures {
+			if *only != m.name && (*only != "" || m.asked) {
+				continue
+			}
+			if err := m.measure(b, ctx); err != nil {
+				return fmt.Errorf("%s: %w", m.name, err)
+			}
 		}
-		more, err := m.measure(b, ctx)
-		if err != nil {
-			return fmt.Errorf("%s: %w", m.name, err)
-		}
-		rows = append(rows, more...)
+		return nil
+	})
+}
+
+// rest leaves the cluster alone, for a tenth of the time in a quick run.
+func (b *bench) rest(ctx context.Context, d time.Duration) error {
+	if b.Quick {
+		d /= 10
 	}
-	if len(rows) == 0 {
-		return fmt.Errorf("-only %q: there are %s", *only, strings.Join(names, ", "))
-	}
-	if *only != "" { // a part must not replace the published table
-		return tableOf(rows).Print(out)
-	}
-	result.Tables = []figures.Table{tableOf(rows)}
-	return errors.Join(tableOf(rows).Print(out), result.Save(figures.Dir))
+	harness.Sleep(ctx, d)
+	return ctx.Err()
 }
 
 // start starts a cluster and keeps it for what is measured next.

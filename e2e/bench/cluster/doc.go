@@ -1,0 +1,8 @@
+// Command cluster measures a local cluster of 3 servers and 2 agents: its start, pods, streams, and the loss of a node
+// or of the leader.
+//
+//	go run ./e2e/bench/cluster -rounds 20 -only leader
+//	go run ./e2e/bench/cluster -only scale     as many and as large streams as a cluster has to bear; takes minutes
+//
+// docs/develop/benchmark-method.md has the method. The cluster is removed at the end, also after an interrupt.
+package main
