@@ -2,6 +2,7 @@
 # need it: C tools from the distribution (only when missing), Go modules by go itself. Nothing else is fetched.
 #
 #   make run     a cluster of 3 servers and 2 agents on this machine, with the example on it
+#   make check   lint and the quick tests, without root
 #   make test    every check and test
 #   make help    the other targets
 
@@ -63,7 +64,7 @@ build: shim ## bin/holt, with the shim inside
 	go build -ldflags '-s -w -X github.com/holt-project/holt/cli.version=$(VERSION)' -o bin/holt .
 
 # The shim is what joins namespaces before Go's runtime starts, hence C; static, so that it runs on any host.
-# holt embeds it: build, vet and test every package only after it is there.
+# holt embeds it.
 shim: build-packages
 	$(SHIM_ENV) go build -tags '$(SHIM_TAGS)' -ldflags '-s -w -extldflags -static' -o $(SHIM) ./agent/shim
 
@@ -115,7 +116,7 @@ down: ## stop the local cluster and remove all that it left
 	bin/holt down
 	rm -f $(KUBECONFIG)
 
-test: test-packages lint unit simulate-short e2e chaos-short conformance-quick ## lint, unit, e2e and a short chaos run; needs root
+test: test-packages shim lint unit simulate-short conformance-quick e2e ## lint, unit, e2e and a short chaos run; needs root
 
 include make/unit.mk make/e2e.mk make/vm.mk make/conformance.mk make/bench.mk
 

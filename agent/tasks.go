@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // settle is how long onChange waits for further changes, so that a burst causes one update.
@@ -107,10 +108,7 @@ func onChange(ctx context.Context, changes signal, interval time.Duration, updat
 	for {
 		select {
 		case <-changes:
-			select {
-			case <-time.After(settle):
-			case <-ctx.Done():
-			}
+			sleep.For(ctx, settle)
 		case <-tick:
 		case <-ctx.Done():
 			return

@@ -32,7 +32,8 @@ conformance: build images kubectl test-packages suite $(if $(filter e2e/conforma
 
 # A few quick ones, on a machine that has built the suite for make conformance.
 conformance-quick:
-	@if [ -x $(SUITE)/e2e.test ]; then $(MAKE) conformance FOCUS= LIST=e2e/conformance/kubernetes/run/quick.txt; fi
+	@if [ -x $(SUITE)/e2e.test ]; then $(MAKE) conformance FOCUS= LIST=e2e/conformance/kubernetes/run/quick.txt; \
+	else echo 'Skipped the quick conformance tests: make suite builds them once, in about ten minutes.'; fi
 
 # CHANNEL applies the official definitions of that channel over the built-in ones.
 conformance-gateway: build images kubectl test-packages ## the Gateway API's tests; FOCUS='regexp' selects, CHANNEL=experimental adds retries

@@ -28,7 +28,7 @@ check: lint ## lint and the quick tests; needs no root, installs nothing
 	$(GO_TEST) -short $(UNITS) $(E2E_UNITS)
 	@echo 'make check has skipped the slow tests$(if $(filter 0,$(shell id -u)),, and the tests that need root); make test runs them.'
 
-lint: ## gofmt, go vet, staticcheck and shellcheck
+lint: ## gofmt, go vet, staticcheck, shellcheck and actionlint
 	@unformatted=$$(gofmt -l .); \
 	[ -z "$$unformatted" ] || { printf 'not formatted; run gofmt -w on:\n%s\n' "$$unformatted" >&2; exit 1; }
 	go vet $(PURE)
@@ -39,6 +39,10 @@ lint: ## gofmt, go vet, staticcheck and shellcheck
 	@if command -v "$$(go env CC)" >/dev/null && pkg-config --exists libseccomp 2>/dev/null; then $(MAKE) lint-shim; \
 	else $(call without,agent/shim,$(BUILD_PACKAGES)); fi
 	@if command -v shellcheck >/dev/null; then $(MAKE) lint-scripts; else $(call without,the shell scripts,shellcheck); fi
+	go -C e2e/programs/linters tool actionlint $(CURDIR)/.github/workflows/*.yaml
+
+vulncheck: shim ## known vulnerabilities in the code that holt and its shim call; asks Go's vulnerability database
+	govulncheck=$$(go -C e2e/programs/linters tool -n govulncheck); $(SHIM_ENV) "$$govulncheck" -tags '$(SHIM_TAGS)' . ./agent/shim
 
 lint-shim:
 	$(SHIM_ENV) go vet -tags '$(SHIM_TAGS)' ./agent/shim/...
@@ -74,7 +78,7 @@ fuzz: shim ## each fuzz test for FUZZTIME=20s
 # Prints simulated hours, operations, faults by kind, and violations with their schedule.
 simulate: ## clusters in virtual time for HOURS=50 of it, or FOR=10m of real time, from SEED on
 	go test ./server/consensus/simulate -count=1 -v -timeout 0 -run '^TestSimulate$$' -args -simulate.hours=$(HOURS) \
-		$(if $(FOR),-simulate.for=$(FOR)) $(if $(SEED),-simulate.seed=$(SEED))
+		$(if $(FOR),-simulate.for=$(FOR)) -simulate.seed=$(or $(SEED),$$SRANDOM)
 
 simulate-bugs: ## the simulator with each seeded bug, which it must find
 	go test -tags seededbugs ./server/consensus/simulate -count=1 -v -timeout 0 -run '^TestSeededBugs' \

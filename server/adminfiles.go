@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/bootstrap"
 	"github.com/holt-project/holt/server/consensus"
@@ -78,9 +79,7 @@ func (k *adminKubeconfig) issue(authority *pki.Authority) error {
 // run adds the contexts of new servers until ctx ends. A deleted kubeconfig stays deleted.
 func (k *adminKubeconfig) run(ctx context.Context) {
 	for written := map[string]string{}; ; {
-		select {
-		case <-time.After(contextsInterval):
-		case <-ctx.Done():
+		if !sleep.For(ctx, contextsInterval) {
 			return
 		}
 		if servers := k.servers(); !maps.Equal(servers, written) {

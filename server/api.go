@@ -76,7 +76,7 @@ func newAccess(state raftlog.State, issuers *oidc.Authenticator) access {
 	bearers.External = issuers
 	roles := rbac.New(state.Store.View)
 	authz := auth.NewAuthorizer(state.Store.View, roles)
-	return access{issuers, authority, bearers, authz, review.NewDesk(authz, roles, time.Now)}
+	return access{issuers, authority, bearers, authz, review.NewHandler(authz, roles, time.Now)}
 }
 
 // needsCredentials exempts the routes for joining: a new machine has only its join token, which these routes check.

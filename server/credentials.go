@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/bootstrap"
 	"github.com/holt-project/holt/server/keyring"
@@ -97,9 +98,7 @@ func (c *Config) joinCluster(ctx context.Context) (credentials, error) {
 			return credentials{}, err
 		}
 		c.Log.Info("no server answers yet; joining is tried again", "error", err)
-		select {
-		case <-time.After(joinRetry):
-		case <-ctx.Done():
+		if !sleep.For(ctx, joinRetry) {
 			return credentials{}, fmt.Errorf("joining: %w", err)
 		}
 	}

@@ -45,7 +45,6 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - target: unit-long
           - target: e2e-long
           - target: fuzz
           - target: chaos

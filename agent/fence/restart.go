@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // announceTimeout bounds the attempts to write the announcement.
@@ -40,9 +41,7 @@ func (f *Fence) announce(ctx context.Context, downtime time.Duration) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(retry):
-		case <-ctx.Done():
+		if !sleep.For(ctx, retry) {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // moveLogInterval is the pause between two warnings while the agent waits for the certificate of its new address.
@@ -56,9 +57,6 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 			c.Log.Warn("the node waits for the certificate of its new address; if the servers have moved too, correct --join",
 				"address", c.NodeIP, "before", before, "error", err)
 		}
-		select {
-		case <-time.After(joinRetry):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, joinRetry)
 	}
 }

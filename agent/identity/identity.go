@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // joinRetry is the pause between attempts to join while no server answers.
@@ -140,9 +141,7 @@ func (c *Config) joinCluster(ctx context.Context) (pki.Identity, join.Grant, err
 			return id, g, err
 		}
 		c.Log.Info("no server answers yet; joining is tried again", "error", err)
-		select {
-		case <-time.After(joinRetry):
-		case <-ctx.Done():
+		if !sleep.For(ctx, joinRetry) {
 			return id, g, fmt.Errorf("joining: %w", err)
 		}
 	}

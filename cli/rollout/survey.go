@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
@@ -105,15 +106,11 @@ func (r *rollout) nodes(ctx context.Context) (nodes []*member, err error) {
 	for _, n := range list.Items {
 		switch {
 		case n.Annotations[fence.Annotation] == "", slices.Contains(r.SkipNodes, n.Name): // a virtual node lacks the annotation
-		case slices.ContainsFunc(n.Status.Conditions, isReady):
+		case podrules.NodeReady(&n):
 			nodes = append(nodes, &member{role: roleNode, name: n.Name})
 		default:
 			err = errors.Join(err, fmt.Errorf("node %[1]s is not Ready: repair it, or add --skip-node %[1]s", n.Name))
 		}
 	}
 	return nodes, errors.Join(err, forEach(nodes, fanOut, func(m *member) error { return r.refresh(ctx, m) }))
-}
-
-func isReady(c corev1.NodeCondition) bool {
-	return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
 }

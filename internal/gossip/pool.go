@@ -19,9 +19,6 @@ import (
 	"github.com/holt-project/holt/internal/contract/ports"
 )
 
-// DefaultPort is where members listen, on TCP and UDP.
-const DefaultPort = ports.Gossip
-
 // PortAnnotation of a Node is the port on which its agent gossips. Without it, the agent has the port of the servers.
 const PortAnnotation = "holt.dev/gossip-port"
 

@@ -35,7 +35,7 @@ func guarded(t *testing.T) *cluster {
 	return newCluster(t, func(cfg *api.Config) {
 		roles := rbac.New(cfg.Store.View)
 		authz := auth.NewAuthorizer(cfg.Store.View, roles)
-		desk := review.NewDesk(authz, roles, time.Now)
+		desk := review.NewHandler(authz, roles, time.Now)
 		cfg.Auth, cfg.Authz = byName{}, authz
 		cfg.Admission.Validating = append(cfg.Admission.Validating, rbac.Guard(authz))
 		cfg.Answers = map[schema.GroupVersionKind]api.Answer{

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
 )
 
@@ -38,13 +39,8 @@ func (s Service) Run(ctx context.Context) {
 	if s.Handler.Schedule != nil {
 		wg.Go(func() { s.Handler.Schedule.Run(ctx) })
 	}
-	for {
-		select {
-		case <-time.After(abandonedCheck):
-			s.DropStaged(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for sleep.For(ctx, abandonedCheck) {
+		s.DropStaged(ctx)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/consensus"
@@ -83,10 +84,7 @@ func (b *Bootstrapper) Run(ctx context.Context) {
 			return
 		}
 		b.cfg.Log.Warn("the cluster's first objects could not be made; it is tried again", "error", err)
-		select {
-		case <-time.After(retry):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, retry)
 	}
 }
 

@@ -31,8 +31,8 @@ type Handler struct {
 	now   func() time.Time
 }
 
-// NewDesk makes a Handler. now is the clock.
-func NewDesk(authz Authorizer, rules Rules, now func() time.Time) *Handler {
+// NewHandler makes a Handler. now is the clock.
+func NewHandler(authz Authorizer, rules Rules, now func() time.Time) *Handler {
 	return &Handler{authz, rules, now}
 }
 

@@ -37,7 +37,7 @@ var noon = time.Date(2030, 1, 1, 12, 0, 0, 5, time.UTC)
 
 func newHandler(err error) (*review.Handler, *recorder) {
 	r := &recorder{}
-	return review.NewDesk(r, rules{err}, func() time.Time { return noon }), r
+	return review.NewHandler(r, rules{err}, func() time.Time { return noon }), r
 }
 
 func TestAccess(t *testing.T) {

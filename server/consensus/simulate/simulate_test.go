@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	seed   = flag.Uint64("simulate.seed", uint64(time.Now().UnixNano()%1e9), "the first seed")
+	seed   = flag.Uint64("simulate.seed", 1, "the first seed; make simulate chooses a new one")
 	hours  = flag.Float64("simulate.hours", 0.3, "how long to simulate, in hours of simulated time")
 	wall   = flag.Duration("simulate.for", 0, "how long to simulate, in real time, instead of simulate.hours")
 	length = flag.Duration("simulate.length", 10*time.Minute, "how long faults last in one run, in simulated time")
