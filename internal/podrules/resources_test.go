@@ -30,6 +30,7 @@ func TestSums(t *testing.T) {
 		"overhead":                   {main + ", overhead: {cpu: 1}", "", sums{2, 3, 3, 5, 4, 2, 4}},
 		"pod-level resources": {main + ", initContainers: [{}], overhead: {cpu: 1}, resources: {requests: {cpu: 5}, limits: {cpu: 7}}", "",
 			sums{2, 6, 6, 8, 7, 5, 7}},
+		"a pod-level request":       {main + ", resources: {requests: {cpu: 3}}", "", sums{2, 3, 3, 4, 4, 3, 4}},
 		"empty pod-level resources": {main + ", resources: {}", "", sums{2, 2, 2, 4, 4, 2, 4}},
 		"shrinking, not allocated":  {main, "containerStatuses: [{name: a, allocatedResources: {cpu: 3}}]", sums{2, 2, 3, 4, 4, 2, 4}},
 		"shrinking, not applied": {main, "containerStatuses: [{name: a, allocatedResources: {cpu: 2}, resources: {requests: {cpu: 3}}}]",
