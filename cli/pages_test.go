@@ -62,6 +62,7 @@ var (
 func unknownCommands(page string) []string {
 	var unknown []string
 	root := newRoot()
+	root.InitDefaultCompletionCmd()
 	for _, match := range codeInPage.FindAllStringSubmatch(page, -1) {
 		language, block, span := match[1], match[2], match[3]
 		code := strings.ReplaceAll(span, "\n", " ")

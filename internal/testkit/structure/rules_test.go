@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // rule is one thing that must hold for the whole tree.
@@ -27,6 +29,7 @@ type rule struct {
 var rules = slices.Concat(importRules, shapeRules, habitRules, wordRules, documentRules, releaseRules)
 
 func TestRules(t *testing.T) {
+	testkit.WithoutRace(t)
 	tr := load(t, filepath.Join("..", "..", ".."))
 	if len(tr.files) == 0 || !tr.exists("go.mod") {
 		t.Fatal("the root of the repository is not three folders up; correct the path in this test")
