@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -39,17 +40,19 @@ func appliedMap(name string, data ...string) string {
 }
 
 // managers describes managedFields: a line for each entry.
+// The lines are sorted, because the entries' order depends on whether their writes fell into the same second.
 func managers(m metav1.Object) string {
-	var b strings.Builder
+	var lines []string
 	for _, e := range m.GetManagedFields() {
-		fmt.Fprintf(&b, "%s %s %s %s %s\n", e.Manager, e.Operation, e.APIVersion, e.Subresource, e.FieldsV1)
+		lines = append(lines, fmt.Sprintf("%s %s %s %s %s\n", e.Manager, e.Operation, e.APIVersion, e.Subresource, e.FieldsV1))
 	}
-	return b.String()
+	slices.Sort(lines)
+	return strings.Join(lines, "")
 }
 
 func wantManagers(t *testing.T, m metav1.Object, lines ...string) {
 	t.Helper()
-	want := strings.Join(append(lines, ""), "\n")
+	want := strings.Join(append(slices.Sorted(slices.Values(lines)), ""), "\n")
 	if got := managers(m); got != want {
 		t.Errorf("managers:\n%swant:\n%s", got, want)
 	}
