@@ -62,11 +62,15 @@ func (c *sendingConn) extend() error {
 // could neither vote nor follow another leader while the sender hangs. One goroutine uses a receivingConn at a time.
 type receivingConn struct {
 	net.Conn
-	begun bool // bytes have arrived since the last answer
+	begun  bool  // bytes have arrived since the last answer
+	failed error // of an earlier Read
 }
 
-// Read implements net.Conn.
-func (c *receivingConn) Read(p []byte) (int, error) {
+// Read implements net.Conn. An error is final: the library drains a failed snapshot, and would wait a second time.
+func (c *receivingConn) Read(p []byte) (n int, err error) {
+	if c.failed != nil {
+		return 0, c.failed
+	}
 	var deadline time.Time
 	if c.begun {
 		deadline = time.Now().Add(messageStall)
@@ -75,7 +79,8 @@ func (c *receivingConn) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	c.begun = true
-	return c.Conn.Read(p)
+	n, c.failed = c.Conn.Read(p)
+	return n, c.failed
 }
 
 // Write implements net.Conn.

@@ -169,9 +169,9 @@ func TestFollowerGivesUpAStalledSnapshot(t *testing.T) {
 		n.rate.Store(16 << 10 / 300) // the next packet takes five minutes
 		time.Sleep(time.Second)
 		n.rate.Store(0)
-		time.Sleep(time.Minute)
+		time.Sleep(35 * time.Second)
 		if name, _, _ := slow.Leader(); name == "" {
-			t.Error("the follower hears no leader while the sender of a snapshot hangs")
+			t.Error("the follower hears no leader 35 s after the sender of a snapshot has stalled")
 		}
 		time.Sleep(6 * time.Minute)
 		c.sameDigest()
