@@ -14,6 +14,9 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
+// idleCommit is the least time between an idle leader's messages. The library adds up to the same again, at random.
+const idleCommit = 500 * time.Millisecond
+
 // pipes is a network in memory, for virtual time. Connections to the server s2 carry rate bytes a second.
 type pipes struct {
 	rate  atomic.Int64 // 0 is no limit
@@ -32,7 +35,7 @@ func (n *pipes) attach(c *consensus.Config) {
 	_ = c.Transport.Close()
 	p := &port{net: n, slow: c.Name == "s2", conns: make(chan net.Conn), closed: make(chan struct{})}
 	n.ports.Store(c.Address, p)
-	c.Transport, c.Timing.Commit = p, 500*time.Millisecond
+	c.Transport, c.Timing.Commit = p, idleCommit
 	steady(c)
 }
 
@@ -145,6 +148,7 @@ func TestSnapshotOverASlowLinkIsSentOnce(t *testing.T) {
 			c.write(update(t, "counter", fmt.Sprint(i)))
 			time.Sleep(time.Second)
 		}
+		time.Sleep(2 * idleCommit) // the follower learns of the last commit with the leader's next message
 		if got, sent := value(slow.store, "counter"), n.sent.Load(); got != "79" || sent > objects*size*3/2 {
 			t.Errorf("the follower is at write %q of 79, after %d bytes were sent for a state of %d", got, sent, objects*size)
 		}
