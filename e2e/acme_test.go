@@ -22,6 +22,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/acmetest"
 	"github.com/holt-project/holt/server/overview"
 )
@@ -65,7 +66,7 @@ func TestACME(t *testing.T) {
 	s := &acmeScenario{c: ownCluster(t, harness.Size{Servers: 3, Agents: 3})}
 	s.inDNS.Store(3)
 	address, err := s.c.Gateway()
-	must(t, err)
+	testkit.Must(t, err)
 	s.ca = acmetest.Start(t, acmetest.Options{Address: address, HTTPPort: 80, TLSPort: 443, Resolve: func(host string) netip.Addr {
 		return netip.MustParseAddr(s.c.Agents()[crc32.ChecksumIEEE([]byte(host))%s.inDNS.Load()].Address)
 	}})
@@ -82,7 +83,7 @@ func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
 	}
 	s.create(t, manifest.String())
 	for _, agent := range agents {
-		must(t, harness.Await(within(t, bound), agent.Name+" presents a self-signed certificate", func(ctx context.Context) error {
+		testkit.Must(t, harness.Await(within(t, bound), agent.Name+" presents a self-signed certificate", func(ctx context.Context) error {
 			err := s.handshake(ctx, agent, "site-0.test")
 			if _, ok := errors.AsType[*tls.CertificateVerificationError](err); !ok {
 				return fmt.Errorf("the handshake ends with: %v", err)
@@ -103,29 +104,29 @@ func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
 		return requests%50 == 0
 	})
 	before, err := c.AwaitSameState(within(t, bound))
-	must(t, err)
-	must(t, c.API.Create(t.Context(), secrets, s.ca.Settings()))
+	testkit.Must(t, err)
+	testkit.Must(t, c.API.Create(t.Context(), secrets, s.ca.Settings()))
 
 	for round := range 2 {
 		s.awaitIssued(t, 10+40*round)
 		leader, err := c.Leader(within(t, bound))
-		must(t, err)
-		must(t, c.Local.Kill(within(t, bound), leader))
+		testkit.Must(t, err)
+		testkit.Must(t, c.Local.Kill(within(t, bound), leader))
 		s.awaitIssued(t, 30+40*round)
-		must(t, c.Local.Start(within(t, bound), leader))
+		testkit.Must(t, c.Local.Start(within(t, bound), leader))
 		// The DNS records leave the agent. So a host fails at most twice, and never gets a pause of minutes.
 		s.inDNS.Store(uint32(2 - round))
-		must(t, c.Local.Kill(within(t, bound), agents[2-round].Name))
+		testkit.Must(t, c.Local.Kill(within(t, bound), agents[2-round].Name))
 	}
 	s.awaitIssued(t, acmeHosts)
 	for _, agent := range agents[1:] {
-		must(t, c.Local.Start(within(t, bound), agent.Name))
+		testkit.Must(t, c.Local.Start(within(t, bound), agent.Name))
 	}
 	for i := range acmeHosts {
 		s.awaitTrusted(t, fmt.Sprintf("site-%d.test", i))
 	}
 	after, err := c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	// A leader may die between the CA's answer and its own write. That loses one order, and no certificate.
 	got, elections := s.ca.Counts(), int(after.Term-before.Term)
 	t.Logf("after %d elections the CA has seen %+v", elections, got)
@@ -137,7 +138,7 @@ func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
 func (s *acmeScenario) renewalUnderLoad(t *testing.T) {
 	const host = "site-0.test"
 	for _, agent := range s.c.Agents() {
-		must(t, s.c.AwaitNode(within(t, bound), agent.Name, true))
+		testkit.Must(t, s.c.AwaitNode(within(t, bound), agent.Name, true))
 	}
 	kubectl(t, s.c, "scale", "-n", "acme", "deployment/whoami", "--replicas=1")
 	var wg, renewed sync.WaitGroup
@@ -152,7 +153,7 @@ func (s *acmeScenario) renewalUnderLoad(t *testing.T) {
 		return conns
 	}
 	for _, agent := range s.c.Agents() {
-		must(t, harness.Await(ctx, agent.Name+" serves the site", func(ctx context.Context) (err error) {
+		testkit.Must(t, harness.Await(ctx, agent.Name+" serves the site", func(ctx context.Context) (err error) {
 			first, err = servedCertificate(ctx, connect(false), agent, host)
 			return err
 		}))
@@ -161,7 +162,7 @@ func (s *acmeScenario) renewalUnderLoad(t *testing.T) {
 		for _, keepAlive := range []bool{false, true} {
 			conns := connect(keepAlive)
 			_, err := servedCertificate(ctx, conns, agent, host)
-			must(t, err)
+			testkit.Must(t, err)
 			renewed.Add(1)
 			done := sync.OnceFunc(renewed.Done)
 			wg.Go(func() {
@@ -199,13 +200,13 @@ func (s *acmeScenario) renewalUnderLoad(t *testing.T) {
 func (s *acmeScenario) gateway(t *testing.T) {
 	s.create(t, acmeGateway)
 	s.awaitTrusted(t, "gateway.test")
-	must(t, harness.AwaitCommand(within(t, bound), "the Gateway has an Event", func(ctx context.Context) error {
+	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the Gateway has an Event", func(ctx context.Context) error {
 		if out, err := s.c.Kubectl(ctx, "events", "-n", "acme", "--for=gateway/secure"); !strings.Contains(out, "CertificateWildcard") {
 			return fmt.Errorf("the Events are %q: %v", out, err)
 		}
 		return nil
 	}))
-	must(t, harness.AwaitCommand(within(t, bound), "the listeners have conditions", func(ctx context.Context) error {
+	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the listeners have conditions", func(ctx context.Context) error {
 		out, err := s.c.Kubectl(ctx, "get", "-n", "acme", "gateway/secure", "-o",
 			`jsonpath={.status.listeners[*].conditions[?(@.type=="holt.dev/CertificateIssued")].reason}`)
 		if out != "Issued Wildcard" {
@@ -222,13 +223,13 @@ func (s *acmeScenario) status(t *testing.T) {
 		t.Error("the wildcard is not reported")
 	}
 	_, err := s.c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	for _, server := range s.c.Servers()[:2] {
-		must(t, s.c.Local.Kill(within(t, bound), server.Name))
+		testkit.Must(t, s.c.Local.Kill(within(t, bound), server.Name))
 	}
-	must(t, harness.AwaitCommand(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
+	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
 		var r overview.Report
-		must(t, json.Unmarshal([]byte(holt(t, "status", "-o", "json", "--kubeconfig", s.c.Local.Kubeconfig())), &r))
+		testkit.Must(t, json.Unmarshal([]byte(holt(t, "status", "-o", "json", "--kubeconfig", s.c.Local.Kubeconfig())), &r))
 		if text = r.Text(false); !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+1 {
 			return errors.New(text)
 		}
@@ -240,13 +241,13 @@ func (s *acmeScenario) status(t *testing.T) {
 func (s *acmeScenario) create(t *testing.T, manifest string) {
 	t.Helper()
 	file := t.TempDir() + "/sites.yaml"
-	must(t, os.WriteFile(file, []byte(manifest), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(manifest), 0o600))
 	kubectl(t, s.c, "create", "-n", "acme", "--validate=false", "-f", file)
 }
 
 func (s *acmeScenario) awaitIssued(t *testing.T, n int) {
 	t.Helper()
-	must(t, harness.Await(within(t, 2*bound), fmt.Sprintf("%d certificates are issued", n), func(context.Context) error {
+	testkit.Must(t, harness.Await(within(t, 2*bound), fmt.Sprintf("%d certificates are issued", n), func(context.Context) error {
 		if got := s.ca.Counts(); got.Certificates < n {
 			return fmt.Errorf("the CA has seen %+v", got)
 		}
@@ -257,7 +258,7 @@ func (s *acmeScenario) awaitIssued(t *testing.T, n int) {
 func (s *acmeScenario) awaitTrusted(t *testing.T, host string) {
 	t.Helper()
 	for _, agent := range s.c.Agents() {
-		must(t, harness.Await(within(t, bound), agent.Name+" has the certificate of "+host, func(ctx context.Context) error {
+		testkit.Must(t, harness.Await(within(t, bound), agent.Name+" has the certificate of "+host, func(ctx context.Context) error {
 			return s.handshake(ctx, agent, host)
 		}))
 	}

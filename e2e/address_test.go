@@ -17,6 +17,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // keeperPods has a pod with a local volume on agent-1, and a web server on server-1 that it reaches through a Service.
@@ -64,7 +65,7 @@ func newLeases(t *testing.T, size harness.Size) *leases {
 		l.hosts[h.Name] = h
 	}
 	file := filepath.Join(t.TempDir(), "pods.yaml")
-	must(t, os.WriteFile(file, []byte(keeperPods), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(keeperPods), 0o600))
 	kubectl(t, l.c, "apply", "-f", file)
 	kubectl(t, l.c, "wait", "--for=condition=Ready", "--timeout=60s", "pod/keeper", "pod/web")
 	kubectl(t, l.c, "exec", "keeper", "--", "toolbox", "write", "/data/row", "acknowledged")
@@ -125,7 +126,7 @@ func (l *leases) carry(name string) {
 func (l *leases) renumberRunning(name string) {
 	l.t.Helper()
 	l.renumber(name)
-	must(l.t, harness.Await(within(l.t, bound), name+" ends", func(ctx context.Context) error {
+	testkit.Must(l.t, harness.Await(within(l.t, bound), name+" ends", func(ctx context.Context) error {
 		log, err := os.ReadFile(l.c.Local.LogFile(name))
 		if err != nil || !strings.Contains(string(log), "to "+l.hosts[name].Address+": the next start") {
 			return errors.Join(errors.New("it has not noticed the new address"), err)
@@ -142,9 +143,9 @@ func (l *leases) start(name, join string) {
 	l.t.Helper()
 	file := filepath.Join(l.c.Local.Dir(), "sandbox.json")
 	data, err := os.ReadFile(file)
-	must(l.t, err)
+	testkit.Must(l.t, err)
 	var record map[string]any
-	must(l.t, json.Unmarshal(data, &record))
+	testkit.Must(l.t, json.Unmarshal(data, &record))
 	for _, entry := range record["hosts"].([]any) {
 		if h := entry.(map[string]any); h["name"] == name {
 			command := h["command"].([]any)
@@ -164,15 +165,15 @@ func (l *leases) start(name, join string) {
 		record["gateway"] = elsewhere(record["gateway"].(string))
 	}
 	data, err = json.Marshal(record)
-	must(l.t, errors.Join(err, os.WriteFile(file, data, 0o600)))
+	testkit.Must(l.t, errors.Join(err, os.WriteFile(file, data, 0o600)))
 	l.c.Local, err = localcluster.Load(filepath.Base(l.c.Local.Dir()))
-	must(l.t, err)
-	must(l.t, l.c.Local.Start(within(l.t, bound), name))
+	testkit.Must(l.t, err)
+	testkit.Must(l.t, l.c.Local.Start(within(l.t, bound), name))
 }
 
 func (l *leases) stop(name string) {
 	l.t.Helper()
-	must(l.t, l.c.Local.KillProcess(within(l.t, bound), name))
+	testkit.Must(l.t, l.c.Local.KillProcess(within(l.t, bound), name))
 }
 
 // await repeats a command of kubectl on server-1 with its kubeconfig, until it prints the text.
@@ -180,7 +181,7 @@ func (l *leases) await(text string, args ...string) {
 	l.t.Helper()
 	command := append([]string{"netns", "exec", l.hosts["server-1"].NetNS, programs.Kubectl, "--request-timeout=5s",
 		"--kubeconfig", filepath.Join(l.c.Local.DataDir("server-1"), "admin.kubeconfig")}, args...)
-	must(l.t, harness.AwaitCommand(within(l.t, bound), "kubectl "+strings.Join(args, " ")+" prints "+text, func(ctx context.Context) error {
+	testkit.Must(l.t, harness.AwaitCommand(within(l.t, bound), "kubectl "+strings.Join(args, " ")+" prints "+text, func(ctx context.Context) error {
 		if out, err := exec.CommandContext(ctx, "ip", command...).CombinedOutput(); err != nil || !strings.Contains(string(out), text) {
 			return fmt.Errorf("%v: %s", err, out)
 		}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestClientsOfServersThatAreKilled runs client-go's informers and leader election, one of each for each server and one
@@ -31,7 +32,7 @@ func TestClientsOfServersThatAreKilled(t *testing.T) {
 	sideBySide(t, medium)
 	c := ownCluster(t, usual)
 	const namespace = "client-go"
-	must(t, c.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
 	clients := map[string]kubernetes.Interface{"any": clientGo(t, c, c.Servers())}
 	for _, server := range c.Servers() {
 		clients[server.Name] = clientGo(t, c, []localcluster.Host{server})
@@ -50,18 +51,18 @@ func TestClientsOfServersThatAreKilled(t *testing.T) {
 	writes := newCounters(clients["any"], namespace)
 	running.Go(func() { writes.run(ctx) })
 	for _, server := range c.Servers() {
-		must(t, writes.awaitMore(within(t, bound), 100))
-		must(t, election.awaitLeader(within(t, bound)))
-		must(t, c.Local.Kill(within(t, bound), server.Name))
-		must(t, writes.awaitMore(within(t, bound), 100))
-		must(t, c.Local.Start(within(t, bound), server.Name))
+		testkit.Must(t, writes.awaitMore(within(t, bound), 100))
+		testkit.Must(t, election.awaitLeader(within(t, bound)))
+		testkit.Must(t, c.Local.Kill(within(t, bound), server.Name))
+		testkit.Must(t, writes.awaitMore(within(t, bound), 100))
+		testkit.Must(t, c.Local.Start(within(t, bound), server.Name))
 		_, err := c.AwaitSameState(within(t, bound))
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	writes.stop()
 
 	list, err := clients["any"].CoreV1().ConfigMaps(namespace).List(within(t, bound), metav1.ListOptions{})
-	must(t, err)
+	testkit.Must(t, err)
 	want := map[string]string{}
 	for _, m := range list.Items {
 		want[m.Name] = m.ResourceVersion
@@ -105,13 +106,13 @@ func clientGo(t *testing.T, c *harness.Cluster, servers []localcluster.Host) kub
 	tls, err := rest.TLSConfigFor(&rest.Config{
 		TLSClientConfig: rest.TLSClientConfig{CertData: identity.CertPEM, KeyData: identity.KeyPEM, CAData: identity.AuthorityPEM},
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	// With its own pings, client-go takes 45 s to give up a host without power.
 	transport := &http.Transport{DialContext: dial, TLSClientConfig: tls, TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 2 * time.Second}}
 	t.Cleanup(transport.CloseIdleConnections)
 	client, err := kubernetes.NewForConfig(&rest.Config{Host: "https://kubernetes.default.svc", Transport: transport, QPS: -1})
-	must(t, err)
+	testkit.Must(t, err)
 	return client
 }
 
@@ -133,7 +134,7 @@ func follow(ctx context.Context, t *testing.T, running *sync.WaitGroup, client k
 		AddFunc:    func(o any) { f.see(o) },
 		UpdateFunc: func(_, o any) { f.see(o) },
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	running.Go(func() { f.informer.Run(ctx.Done()) })
 	return f
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // plantedSecrets maps each secret to its place.
@@ -34,17 +35,17 @@ panic: $panic
 `, p.plant)
 	for _, name := range []string{"server-token", "agent-token", "keyring.json", "tls/identity.pem", "admin.kubeconfig", "gossip.key"} {
 		data, err := os.ReadFile(filepath.Join(c.Local.DataDir("server-1"), name))
-		must(t, err)
+		testkit.Must(t, err)
 		for _, secret := range append(regexp.MustCompile(`[\w+/]{24,64}`).FindAllString(string(data), -1), string(data)) {
 			p[secret] = name
 		}
 		lines += fmt.Sprintf("%s\ntime=1 error=%[1]q\n%[1]x\n%[1]v\n", data)
 	}
 	log, err := os.OpenFile(c.Local.LogFile("server-1"), os.O_APPEND|os.O_WRONLY, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = log.WriteString(lines)
-	must(t, errors.Join(err, log.Close()))
-	must(t, harness.AwaitCommand(within(t, 2*bound), "an event quotes the probe", func(ctx context.Context) error {
+	testkit.Must(t, errors.Join(err, log.Close()))
+	testkit.Must(t, harness.AwaitCommand(within(t, 2*bound), "an event quotes the probe", func(ctx context.Context) error {
 		events, err := c.Kubectl(ctx, "get", "events")
 		for secret, place := range p {
 			if place == "probeOutput" && strings.Contains(events, secret) {
@@ -60,10 +61,10 @@ panic: $panic
 func (p plantedSecrets) checkConfiguration(h hostShell, c *harness.Cluster) {
 	file, registries := filepath.Join(filepath.Dir(c.Local.DataDir(h.host.Name)), "agent.json"), h.t.TempDir()+"/registries.yaml"
 	original, err := os.ReadFile(file)
-	must(h.t, err)
+	testkit.Must(h.t, err)
 	planted := os.Expand(`{"token": "$token", "runtime": "a=/$runtime", "wireguard-endpoint": "u:$endpoint@a", "registries": "`+registries+`",`, p.plant)
-	must(h.t, os.WriteFile(file, []byte(strings.Replace(string(original), "{", planted, 1)), 0o600))
-	must(h.t, os.WriteFile(registries, []byte("configs: {a: {auth: {password: *"+p.plant("registries")+"}}}"), 0o600))
+	testkit.Must(h.t, os.WriteFile(file, []byte(strings.Replace(string(original), "{", planted, 1)), 0o600))
+	testkit.Must(h.t, os.WriteFile(registries, []byte("configs: {a: {auth: {password: *"+p.plant("registries")+"}}}"), 0o600))
 	p.checkBundle(h, "", `"wireguard-endpoint": "…"`, "correct the file of registries")
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 const (
@@ -36,7 +37,7 @@ func newDiskRoom(t *testing.T, servers int) *diskRoom {
 	t.Helper()
 	c := ownCluster(t, harness.Size{Servers: servers})
 	disks, err := c.MoveToDisks(within(t, bound), diskSize, c.Servers()...)
-	must(t, err)
+	testkit.Must(t, err)
 	room := &diskRoom{c, map[string]*harness.Disk{}}
 	for _, d := range disks {
 		room.disks[d.Server()] = d
@@ -76,9 +77,9 @@ func fullDisk(t *testing.T, room *diskRoom) {
 	s.awaitWrite(t)
 	s.awaitEnd(t, endWords, "no space left on device")
 
-	must(t, s.room.Local.Start(within(t, bound), s.server))
+	testkit.Must(t, s.room.Local.Start(within(t, bound), s.server))
 	s.awaitEnd(t, "no space left on device")
-	must(t, s.disk.Empty())
+	testkit.Must(t, s.disk.Empty())
 	s.finish(t)
 }
 
@@ -90,10 +91,10 @@ func readOnlyDisk(t *testing.T, room *diskRoom) {
 	s.awaitWrite(t)
 	s.awaitEnd(t, endWords) // a write that was under way gets another error of the kernel than later ones
 
-	must(t, s.disk.MountReadOnly(within(t, bound)))
-	must(t, room.Local.Start(within(t, bound), s.server))
+	testkit.Must(t, s.disk.MountReadOnly(within(t, bound)))
+	testkit.Must(t, room.Local.Start(within(t, bound), s.server))
 	s.awaitEnd(t, "read-only file system")
-	must(t, s.disk.MountWritable(within(t, bound)))
+	testkit.Must(t, s.disk.MountWritable(within(t, bound)))
 	s.finish(t)
 }
 
@@ -106,7 +107,7 @@ func hungLeader(t *testing.T, room *diskRoom) {
 	s.awaitWrite(t)
 	s.awaitWords(t, endWords, "the disk has not answered")
 	s.awaitWrite(t)
-	must(t, s.disk.Thaw())
+	testkit.Must(t, s.disk.Thaw())
 	s.awaitEnd(t)
 	s.finish(t)
 }
@@ -119,34 +120,34 @@ func hungFollower(t *testing.T, room *diskRoom) {
 	s.awaitWrite(t)
 	s.awaitWords(t, "the disk is slow")
 	s.awaitWrite(t)
-	must(t, s.disk.Thaw())
+	testkit.Must(t, s.disk.Thaw())
 	s.finish(t)
 }
 
 // slowDisk lets the leader's disk do few writes in a second: nothing changes hands, and its speed comes back.
 func slowDisk(t *testing.T, room *diskRoom) {
 	const namespace, writes = "slow", 100
-	must(t, room.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, room.NewNamespace(within(t, bound), namespace))
 	leader := room.leader(t)
 	disk := room.disks[leader]
 	writer := harness.StartWriter(t.Context(), room.API, namespace, "written", 4)
 	usual := awaitAcked(t, writer, writes)
 	before, err := room.Status(within(t, bound), leader)
-	must(t, err)
+	testkit.Must(t, err)
 	err = disk.Throttle(within(t, bound), slowWrites)
 	if errors.Is(err, harness.ErrNoThrottle) {
 		t.Skip(err)
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	slow := awaitAcked(t, writer, writes)
-	must(t, disk.Unthrottle(within(t, bound)))
+	testkit.Must(t, disk.Unthrottle(within(t, bound)))
 	awaitAcked(t, writer, writes) // what was queued is done
 	again := awaitAcked(t, writer, writes)
 	for end := time.Now().Add(bound); again > slow && time.Now().Before(end); { // a busy machine slows some writes too
 		again = awaitAcked(t, writer, writes)
 	}
 	after, err := room.Status(within(t, bound), leader)
-	must(t, err)
+	testkit.Must(t, err)
 	names, failed := writer.Stop()
 	t.Logf("%d writes took %s, %s on a slow disk, and %s after that; %d writes failed, term %d became %d",
 		writes, usual, slow, again, failed, before.Term, after.Term)
@@ -177,7 +178,7 @@ type struck struct {
 func (r *diskRoom) strike(t *testing.T, namespace, server string, fault func(*harness.Disk) error) *struck {
 	t.Helper()
 	s := &struck{room: r, namespace: namespace, server: server, other: anotherServer(r.Cluster, server), disk: r.disks[server]}
-	must(t, r.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, r.NewNamespace(within(t, bound), namespace))
 	for _, other := range r.Servers() {
 		if other.Name != server {
 			s.writers = append(s.writers, harness.StartPacedWriter(t.Context(), r.At(other.Name), namespace, other.Name, 2))
@@ -188,7 +189,7 @@ func (r *diskRoom) strike(t *testing.T, namespace, server string, fault func(*ha
 	}
 	s.pid = r.host(t, server).PID
 	s.said = len(r.log(t, server))
-	must(t, fault(s.disk))
+	testkit.Must(t, fault(s.disk))
 	s.at = time.Now()
 	return s
 }
@@ -197,7 +198,7 @@ func (r *diskRoom) strike(t *testing.T, namespace, server string, fault func(*ha
 func (s *struck) awaitWrite(t *testing.T) {
 	t.Helper()
 	begun := time.Now()
-	must(t, harness.Await(within(t, bound), "a write succeeds through "+s.other, func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "a write succeeds through "+s.other, func(ctx context.Context) error {
 		name := fmt.Sprintf("since-%d", time.Since(s.at).Microseconds())
 		return harness.WriteConfigMap(ctx, s.room.At(s.other), s.namespace, name)
 	}))
@@ -212,7 +213,7 @@ func (s *struck) awaitWrite(t *testing.T) {
 // awaitWords waits until the server has said something since the fault: all of words in one line.
 func (s *struck) awaitWords(t *testing.T, words ...string) {
 	t.Helper()
-	must(t, harness.Await(within(t, bound), s.server+" tells what is wrong", func(context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), s.server+" tells what is wrong", func(context.Context) error {
 		said := s.room.log(t, s.server)[s.said:]
 		for line := range strings.Lines(said) {
 			if containsAll(line, words) {
@@ -235,7 +236,7 @@ func containsAll(line string, words []string) bool {
 // awaitEnd waits until the server has ended by itself, and checks what it said.
 func (s *struck) awaitEnd(t *testing.T, words ...string) {
 	t.Helper()
-	must(t, harness.Await(within(t, bound), s.server+" ends", func(context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), s.server+" ends", func(context.Context) error {
 		if h := s.room.host(t, s.server); h.PID != 0 {
 			return fmt.Errorf("it is %s", h.State)
 		}
@@ -255,7 +256,7 @@ func (s *struck) awaitEnd(t *testing.T, words ...string) {
 func (s *struck) finish(t *testing.T) {
 	t.Helper()
 	if s.room.host(t, s.server).PID == 0 {
-		must(t, s.room.Local.Start(within(t, bound), s.server))
+		testkit.Must(t, s.room.Local.Start(within(t, bound), s.server))
 	}
 	var acked []string
 	for _, w := range s.writers {
@@ -271,26 +272,26 @@ func (s *struck) finish(t *testing.T) {
 func (r *diskRoom) sameState(t *testing.T) {
 	t.Helper()
 	for _, server := range r.Servers() {
-		must(t, harness.Await(within(t, bound), server.Name+" answers", func(ctx context.Context) error {
+		testkit.Must(t, harness.Await(within(t, bound), server.Name+" answers", func(ctx context.Context) error {
 			return r.At(server.Name).Get(ctx, harness.Namespaces, "", "default", &corev1.Namespace{})
 		}))
 	}
 	status, err := r.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Logf("all servers are at revision %d of term %d with digest %s", status.Revision, status.Term, status.Digest)
 }
 
 func (r *diskRoom) leader(t *testing.T) string {
 	t.Helper()
 	leader, err := r.Leader(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	return leader
 }
 
 func (r *diskRoom) host(t *testing.T, name string) localcluster.Host {
 	t.Helper()
 	hosts, err := r.Local.Hosts(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	for _, h := range hosts {
 		if h.Name == name {
 			return h
@@ -303,7 +304,7 @@ func (r *diskRoom) host(t *testing.T, name string) localcluster.Host {
 func (r *diskRoom) log(t *testing.T, server string) string {
 	t.Helper()
 	data, err := os.ReadFile(r.Local.LogFile(server))
-	must(t, err)
+	testkit.Must(t, err)
 	return string(data)
 }
 
@@ -312,7 +313,7 @@ func awaitAcked(t *testing.T, w *harness.Writer, more int) time.Duration {
 	t.Helper()
 	before, _ := w.Acked()
 	begun := time.Now()
-	must(t, harness.Await(within(t, bound), "there are writes", func(context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "there are writes", func(context.Context) error {
 		if n, last := w.Acked(); n < before+more {
 			return fmt.Errorf("%d of %d were acknowledged; last error: %w", n-before, more, last)
 		}

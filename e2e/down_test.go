@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestDownLeavesNothing runs the commands as a user does, with an application on the cluster, and compares the machine
@@ -37,9 +38,9 @@ func TestDownLeavesNothing(t *testing.T) {
 		}},
 		{"processes killed, pods left", func(t *testing.T, name string, hosts []localcluster.Host) {
 			s, err := localcluster.Load(name)
-			must(t, err)
+			testkit.Must(t, err)
 			for _, h := range hosts {
-				must(t, s.KillProcess(t.Context(), h.Name))
+				testkit.Must(t, s.KillProcess(t.Context(), h.Name))
 			}
 		}},
 	} {
@@ -63,7 +64,7 @@ func TestDownLeavesNothing(t *testing.T) {
 			run("apply", "-f", programs.Examples)
 			run("rollout", "status", "deployment/whoami", "--timeout=60s")
 			var hosts []localcluster.Host
-			must(t, json.Unmarshal([]byte(holt(t, "hosts", "--name", name, "-o", "json")), &hosts))
+			testkit.Must(t, json.Unmarshal([]byte(holt(t, "hosts", "--name", name, "-o", "json")), &hosts))
 			if len(hosts) != 2 || !hosts[0].Leader || hosts[1].PID == 0 {
 				t.Errorf("holt hosts tells %+v", hosts)
 			}
@@ -97,7 +98,7 @@ func holt(t *testing.T, args ...string) string {
 func inventory(t *testing.T, name string) localcluster.Inventory {
 	t.Helper()
 	inv, err := localcluster.TakeInventory()
-	must(t, err)
+	testkit.Must(t, err)
 	others := func(line string) bool { return !strings.Contains(line, name) }
 	inv.Processes = slices.DeleteFunc(inv.Processes, others)
 	inv.Cgroups = slices.DeleteFunc(inv.Cgroups, others)

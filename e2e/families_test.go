@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // familyPods takes the nodes of the client and of the server.
@@ -92,13 +93,13 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 	status := func(app string) corev1.PodStatus {
 		t.Helper()
 		pods, err := c.AwaitPods(within(t, bound), "net", "app="+app, 1, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		if s := pods[0].Status; len(s.PodIPs) != len(families) || len(s.HostIPs) != len(families) {
 			t.Fatalf("%s has %v on %v, want the families %v", app, s.PodIPs, s.HostIPs, families)
 		}
 		return pods[0].Status
 	}
-	must(t, c.NewNamespace(within(t, bound), "net"))
+	testkit.Must(t, c.NewNamespace(within(t, bound), "net"))
 	n.apply(t, familyPods, n.host.Name, c.Servers()[0].Name)
 	client, web := status("client"), status("web")
 	inClient := func(want string, args ...string) {
@@ -115,7 +116,7 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 		further := dualstack.ValidPrefixes("10.44.0.0/24", "fd00:44::/112").For(netip.MustParseAddr(own))
 		n.apply(t, familyServices, name, family, further, further.Addr().Next())
 		// Before the node has the range, a packet to it would leave by the default route.
-		must(t, harness.Await(within(t, bound), "the node serves "+further.String(), func(context.Context) error {
+		testkit.Must(t, harness.Await(within(t, bound), "the node serves "+further.String(), func(context.Context) error {
 			if routes := n.shell(t, "ip route show table all proto 72"); !strings.Contains(routes, further.String()) {
 				return errors.New(routes)
 			}
@@ -125,13 +126,13 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 			n.awaitWget(t, "http://"+host, own) // the answer names the client
 		}
 		port, err := c.NodePort(within(t, bound), "net", name)
-		must(t, err)
+		testkit.Must(t, err)
 		for ip, port := range map[string]int32{client.HostIPs[i].IP: port, web.HostIPs[i].IP: 8081} {
 			_, err := harness.AwaitAnswers(within(t, bound), nodeURL(localcluster.Host{Address: ip}, port), 1)
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		for _, node := range slices.Concat(client.HostIPs, web.HostIPs) { // each family of clients reaches each family of pods
-			must(t, harness.Await(within(t, bound), "the site answers at "+node.IP, func(ctx context.Context) error {
+			testkit.Must(t, harness.Await(within(t, bound), "the site answers at "+node.IP, func(ctx context.Context) error {
 				return newSiteClient(node.IP).once(ctx, name+".example", "")
 			}))
 		}
@@ -148,8 +149,8 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 func (n networkNode) apply(t *testing.T, format string, values ...any) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "objects.yaml")
-	must(t, os.WriteFile(file, fmt.Appendf(nil, format, values...), 0o600))
-	must(t, harness.AwaitCommand(within(t, bound), "the objects are applied", func(ctx context.Context) error {
+	testkit.Must(t, os.WriteFile(file, fmt.Appendf(nil, format, values...), 0o600))
+	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the objects are applied", func(ctx context.Context) error {
 		_, err := n.cluster.Kubectl(ctx, "apply", "-n", "net", "-f", file)
 		return err
 	}))

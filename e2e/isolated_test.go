@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // isolatedEnv marks a process of these tests that has the machine's mounts and network for itself.
@@ -27,7 +28,7 @@ func runIsolated(t *testing.T) {
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	cmd.Env = append(os.Environ(), isolatedEnv+"=1", "HOLT_SANDBOX_ROOT="+t.TempDir()+"/sandboxes")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Run())
+	testkit.Must(t, cmd.Run())
 }
 
 // isolate completes what the namespaces begin: no mount comes in or goes out, and names of network namespaces are our own.

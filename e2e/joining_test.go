@@ -19,6 +19,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // stranger is a holt process of the machine itself, which is no host of the cluster but reaches it.
@@ -31,7 +32,7 @@ type stranger struct {
 func newStranger(t *testing.T, c *harness.Cluster) stranger {
 	t.Helper()
 	gateway, err := c.Gateway()
-	must(t, err)
+	testkit.Must(t, err)
 	return stranger{c, gateway.String(), t.TempDir()}
 }
 
@@ -120,7 +121,7 @@ func unchanged(t *testing.T, c *harness.Cluster) {
 func token(t *testing.T, c *harness.Cluster, role string) string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(c.Local.Dir(), role+"-token"))
-	must(t, err)
+	testkit.Must(t, err)
 	return strings.TrimSpace(string(data))
 }
 
@@ -187,7 +188,7 @@ func runUntilItServes(t *testing.T, s stranger, args []string) {
 	var out bytes.Buffer
 	cmd := exec.CommandContext(within(t, bound), programs.Holt, args...)
 	cmd.Stdout, cmd.Stderr = &out, &out
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	err := harness.Await(within(t, bound), "the server serves", func(context.Context) error {
 		conn, err := net.DialTimeout("tcp", net.JoinHostPort(s.address, "6443"), time.Second)
 		if err == nil {
@@ -196,7 +197,7 @@ func runUntilItServes(t *testing.T, s stranger, args []string) {
 		}
 		return err
 	})
-	must(t, cmd.Process.Signal(syscall.SIGTERM))
+	testkit.Must(t, cmd.Process.Signal(syscall.SIGTERM))
 	if e := cmd.Wait(); err != nil || e != nil {
 		t.Fatalf("%v; it ended with %v and printed:\n%s", err, e, &out)
 	}
@@ -208,7 +209,7 @@ func TestPortInUse(t *testing.T) {
 	c := sharedCluster(t)
 	s := newStranger(t, c)
 	listener, err := net.Listen("tcp", net.JoinHostPort(s.address, "6443"))
-	must(t, err)
+	testkit.Must(t, err)
 	defer func() { _ = listener.Close() }()
 	refused(t, []string{"server", "--name", "stranger", "--bind", s.address, "--data-dir", filepath.Join(s.dir, "server")},
 		s.address+":6443", "in use")
@@ -255,12 +256,12 @@ func TestNotRoot(t *testing.T) {
 	sideBySide(t, short)
 	const nobody = 65534
 	dir, err := os.MkdirTemp("", "holt-e2e-nobody")
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	must(t, os.Chmod(dir, 0o777)) //nolint:gosec // nobody has to be able to write there, so that nothing else is in the way
+	testkit.Must(t, os.Chmod(dir, 0o777)) //nolint:gosec // nobody has to be able to write there, so that nothing else is in the way
 	// The checkout may lie in a folder that only root can enter, so the program is passed as an open file.
 	holt, err := os.Open(programs.Holt)
-	must(t, err)
+	testkit.Must(t, err)
 	defer holt.Close()
 	for _, args := range [][]string{
 		{"up", "--name", newName()},

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // Bounds of what make bench measures. They hold on a busy machine; the aim on a quiet one is 2 s and 10 s.
@@ -25,13 +26,13 @@ func TestLossOfTheLeader(t *testing.T) {
 	const namespace, selector = "leader", "app=whoami"
 	port := whoamiIn(t, c, namespace, 3)
 	pods, err := c.AwaitPods(within(t, bound), namespace, selector, 3, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	before := harness.Lives(pods)
 	_, err = harness.AwaitAnswers(within(t, bound), nodeURL(c.Agents()[0], port), 3)
-	must(t, err)
+	testkit.Must(t, err)
 
 	writer := harness.StartWriter(t.Context(), c.API, namespace, "written", 4)
-	must(t, harness.Await(within(t, bound), "there are writes", func(context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "there are writes", func(context.Context) error {
 		if n, last := writer.Acked(); n < 100 {
 			return fmt.Errorf("%d were acknowledged; last error: %w", n, last)
 		}
@@ -39,11 +40,11 @@ func TestLossOfTheLeader(t *testing.T) {
 	}))
 	load := harness.StartLoad(50, nodeURL(c.Agents()[0], port))
 	leader, err := c.Leader(within(t, bound))
-	must(t, err)
-	must(t, c.Local.Kill(within(t, bound), leader))
+	testkit.Must(t, err)
+	testkit.Must(t, c.Local.Kill(within(t, bound), leader))
 	lost := time.Now()
 	other := anotherServer(c, leader)
-	must(t, harness.Await(within(t, bound), "a write succeeds through "+other, func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "a write succeeds through "+other, func(ctx context.Context) error {
 		name := fmt.Sprintf("first-after-%d", time.Since(lost).Milliseconds())
 		return harness.WriteConfigMap(ctx, c.At(other), namespace, name)
 	}))
@@ -65,9 +66,9 @@ func TestLossOfTheLeader(t *testing.T) {
 	checkWritten(t, c, namespace, acked)
 	checkSameLives(t, c, namespace, selector, before)
 
-	must(t, c.Local.Start(within(t, bound), leader))
+	testkit.Must(t, c.Local.Start(within(t, bound), leader))
 	status, err := c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Logf("all servers are at revision %d with digest %s", status.Revision, status.Digest)
 	checkWritten(t, c, namespace, acked)
 	checkSameLives(t, c, namespace, selector, before)
@@ -87,7 +88,7 @@ func anotherServer(c *harness.Cluster, than string) string {
 func checkWritten(t *testing.T, c *harness.Cluster, namespace string, acked []string) {
 	t.Helper()
 	list, err := harness.List[corev1.ConfigMapList](t.Context(), c.API, harness.ConfigMaps, namespace, "")
-	must(t, err)
+	testkit.Must(t, err)
 	there := map[string]bool{}
 	for _, m := range list.Items {
 		there[m.Name] = m.Data["written"] == m.Name
@@ -108,7 +109,7 @@ func checkWritten(t *testing.T, c *harness.Cluster, namespace string, acked []st
 func checkSameLives(t *testing.T, c *harness.Cluster, namespace, selector string, before []string) {
 	t.Helper()
 	pods, err := c.Pods(t.Context(), namespace, selector)
-	must(t, err)
+	testkit.Must(t, err)
 	if diff := cmp.Diff(before, harness.Lives(pods)); diff != "" {
 		t.Errorf("the containers noticed (-before +after):\n%s", diff)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // balancedCluster has three machines that are server and agent, and a backend on the leader's machine.
@@ -30,7 +31,7 @@ func TestLoadBalancers(t *testing.T) {
 	sideBySide(t, medium)
 	c := ownCluster(t, harness.Size{Servers: 3, Combined: true, IPFamily: "dual", LoadBalancers: true})
 	leader, err := c.Leader(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	others := slices.DeleteFunc(c.Servers(), func(h localcluster.Host) bool { return h.Name == leader })
 	b := balancedCluster{c, leader, others[0].Name}
 	b.runBackend(t, leader)
@@ -70,7 +71,7 @@ func (b balancedCluster) testOwnAddresses(t *testing.T) {
 		b.awaitBackend(t, ip, b.other)
 	}
 
-	must(t, b.cluster.Local.Cut(within(t, bound), b.leader))
+	testkit.Must(t, b.cluster.Local.Cut(within(t, bound), b.leader))
 	lost := time.Now()
 	for _, ip := range ips {
 		b.awaitBackend(t, ip, b.other)
@@ -81,7 +82,7 @@ func (b balancedCluster) testOwnAddresses(t *testing.T) {
 func (b balancedCluster) apply(t *testing.T, format string, args ...any) {
 	t.Helper()
 	file := t.TempDir() + "/object.yaml"
-	must(t, os.WriteFile(file, fmt.Appendf(nil, format, args...), 0o600))
+	testkit.Must(t, os.WriteFile(file, fmt.Appendf(nil, format, args...), 0o600))
 	kubectl(t, b.cluster, "apply", "-f", file)
 }
 
@@ -105,7 +106,7 @@ spec: {type: LoadBalancer, ipFamilyPolicy: RequireDualStack, selector: {app: web
 // awaitStatus waits for a text in the Service's condition, and for a number of addresses.
 func (b balancedCluster) awaitStatus(t *testing.T, name, text string, addresses int) (ips []string) {
 	t.Helper()
-	must(t, harness.Await(within(t, bound), name+" says "+text, func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), name+" says "+text, func(ctx context.Context) error {
 		var s corev1.Service
 		if err := b.cluster.API.Get(ctx, corev1.SchemeGroupVersion.WithResource("services"), "default", name, &s); err != nil {
 			return err
@@ -126,7 +127,7 @@ func (b balancedCluster) awaitStatus(t *testing.T, name, text string, addresses 
 func (balancedCluster) source(t *testing.T, ip string) string {
 	t.Helper()
 	conn, err := net.Dial("udp", net.JoinHostPort(ip, "80"))
-	must(t, err)
+	testkit.Must(t, err)
 	defer conn.Close()
 	return conn.LocalAddr().(*net.UDPAddr).IP.String()
 }
@@ -135,7 +136,7 @@ func (balancedCluster) source(t *testing.T, ip string) string {
 func (b balancedCluster) awaitBackend(t *testing.T, ip, pod string) {
 	t.Helper()
 	timeout := 200 * time.Millisecond // short at first, to see a move soon
-	must(t, harness.Await(within(t, bound), pod+" answers at "+ip, func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), pod+" answers at "+ip, func(ctx context.Context) error {
 		timeout += 50 * time.Millisecond
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
@@ -149,7 +150,7 @@ func (b balancedCluster) awaitBackend(t *testing.T, ip, pod string) {
 
 func (balancedCluster) awaitDialError(t *testing.T, ip, port string, expected func(error) bool) {
 	t.Helper()
-	must(t, harness.Await(within(t, bound), "port "+port+" of "+ip+" is closed", func(context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "port "+port+" of "+ip+" is closed", func(context.Context) error {
 		conn, err := net.DialTimeout("tcp", net.JoinHostPort(ip, port), 500*time.Millisecond)
 		if err == nil {
 			return errors.Join(errors.New("it is open"), conn.Close())

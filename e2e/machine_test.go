@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // hostShell runs commands in the network namespace of a host.
@@ -26,7 +27,7 @@ func (h hostShell) run(script string) (string, error) {
 	cmd.Env = append(os.Environ(), "KUBECONFIG=", "PATH="+filepath.Dir(programs.Holt)+":"+os.Getenv("PATH"))
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
-	must(h.t, harness.InNetNS("/run/netns/"+h.host.NetNS, cmd.Start))
+	testkit.Must(h.t, harness.InNetNS("/run/netns/"+h.host.NetNS, cmd.Start))
 	err := cmd.Wait()
 	return out.String(), err
 }
@@ -34,7 +35,7 @@ func (h hostShell) run(script string) (string, error) {
 // await repeats a script until it has the outcome and prints the texts. On a busy machine the leader can change at any time.
 func (h hostShell) await(succeeds bool, script string, texts ...string) (out string) {
 	h.t.Helper()
-	must(h.t, harness.AwaitCommand(within(h.t, 4*bound), script, func(context.Context) (err error) {
+	testkit.Must(h.t, harness.AwaitCommand(within(h.t, 4*bound), script, func(context.Context) (err error) {
 		out, err = h.run(script)
 		for _, text := range append(texts, "") {
 			if (err == nil) != succeeds || !strings.Contains(out, text) {
@@ -74,10 +75,10 @@ func (h hostShell) checkNothingLeft(c *harness.Cluster) {
 func applyTemplate(t *testing.T, c *harness.Cluster, name string, value func(string) string) {
 	t.Helper()
 	template, err := os.ReadFile(filepath.Join("testdata", "machine", name))
-	must(t, err)
+	testkit.Must(t, err)
 	file := filepath.Join(t.TempDir(), name)
-	must(t, os.WriteFile(file, []byte(os.Expand(string(template), value)), 0o600))
-	must(t, harness.AwaitCommand(within(t, 2*bound), "applying "+name, func(ctx context.Context) error {
+	testkit.Must(t, os.WriteFile(file, []byte(os.Expand(string(template), value)), 0o600))
+	testkit.Must(t, harness.AwaitCommand(within(t, 2*bound), "applying "+name, func(ctx context.Context) error {
 		_, err := c.Kubectl(ctx, "apply", "-f", file)
 		return err
 	}))
@@ -89,11 +90,11 @@ func TestMachineCommands(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1, Combined: true})
 	one, two, three := hostShell{t, c.Servers()[0]}, hostShell{t, c.Servers()[1]}, hostShell{t, c.Servers()[2]}
 	worker, hostPath := hostShell{t, c.Agents()[0]}, t.TempDir()
-	must(t, os.WriteFile(hostPath+"/precious", nil, 0o600))
+	testkit.Must(t, os.WriteFile(hostPath+"/precious", nil, 0o600))
 	applyTemplate(t, c, "volumes.yaml", func(string) string { return hostPath })
 	secrets := plantSecrets(t, c)
 	_, err := c.AwaitPods(within(t, 2*bound), "default", "app=keeper", 2, harness.Ready)
-	must(t, err)
+	testkit.Must(t, err)
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 
 	// Other topics depend on the machine that runs the test.
@@ -116,7 +117,7 @@ func TestMachineCommands(t *testing.T) {
 	worker.checkNothingLeft(c)
 
 	// The stopped server leaves its pod running, as after an interrupted reset.
-	must(t, c.Local.Stop(within(t, 2*bound), "server-3"))
+	testkit.Must(t, c.Local.Stop(within(t, 2*bound), "server-3"))
 	two.await(false, "holt reset --dry-run", "the majority would be lost")
 	three.await(true, three.resetCommand(c))
 	three.checkNothingLeft(c)
@@ -129,7 +130,7 @@ func TestMachineCommands(t *testing.T) {
 
 	one.await(false, one.resetCommand(c), "has the last copy")
 	secrets.checkConfiguration(one, c)
-	must(t, c.Local.Stop(within(t, 2*bound), "server-1"))
+	testkit.Must(t, c.Local.Stop(within(t, 2*bound), "server-1"))
 	secrets.checkBundle(one, "--server-data-dir "+c.Local.DataDir("server-1")+" --log "+c.Local.LogFile("server-1"),
 		"the cluster is left out", "the server does not run", "the server is ready")
 	one.await(true, one.resetCommand(c)+" --force", "may have the last copy", "backups need these keys")
@@ -137,9 +138,9 @@ func TestMachineCommands(t *testing.T) {
 	if len(keys) != 1 {
 		t.Fatalf("the last server has left the keys %v", keys)
 	}
-	must(t, os.Remove(keys[0]))
-	must(t, os.Remove(c.Local.DataDir("server-1")))
+	testkit.Must(t, os.Remove(keys[0]))
+	testkit.Must(t, os.Remove(c.Local.DataDir("server-1")))
 	one.checkNothingLeft(c)
 	_, err = os.Stat(hostPath + "/precious")
-	must(t, err)
+	testkit.Must(t, err)
 }

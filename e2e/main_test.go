@@ -18,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // namePrefix begins the names of all local clusters of e2e runs.
@@ -106,7 +107,7 @@ func ownCluster(t *testing.T, size harness.Size) *harness.Cluster {
 func ownClusterOf(t *testing.T, p harness.Programs, size harness.Size) *harness.Cluster {
 	t.Helper()
 	c, err := harness.Up(t.Context(), p, newName(), size, progress(t.Output()))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
 			tellLogs(t, c)
@@ -146,35 +147,28 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // kubectl runs kubectl; it must succeed.
 func kubectl(t *testing.T, c *harness.Cluster, args ...string) string {
 	t.Helper()
 	out, err := c.Kubectl(within(t, 2*bound), args...)
-	must(t, err)
+	testkit.Must(t, err)
 	return out
 }
 
 // whoamiIn applies the example into a new namespace, with a node port that the cluster chooses, and returns the port.
 func whoamiIn(t *testing.T, c *harness.Cluster, namespace string, replicas int) int32 {
 	t.Helper()
-	must(t, c.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
 	manifest, err := os.ReadFile(programs.Examples + "/whoami.yaml")
-	must(t, err)
+	testkit.Must(t, err)
 	text := strings.Replace(string(manifest), "nodePort: 30080", "", 1)
 	text = strings.Replace(text, "replicas: 3", "replicas: "+strconv.Itoa(replicas), 1)
 	file := t.TempDir() + "/whoami.yaml"
-	must(t, os.WriteFile(file, []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 	kubectl(t, c, "apply", "-n", namespace, "-f", file)
 	kubectl(t, c, "rollout", "status", "-n", namespace, "deployment/whoami", "--timeout=60s")
 	port, err := c.NodePort(within(t, bound), namespace, "whoami")
-	must(t, err)
+	testkit.Must(t, err)
 	return port
 }
 

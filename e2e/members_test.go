@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // removalBound bounds the removal of a dead server: a minute of silence, and a busy machine.
@@ -28,7 +29,7 @@ type member struct {
 // counts as a voter.
 func awaitMembers(t *testing.T, c *harness.Cluster, d time.Duration, want ...string) {
 	t.Helper()
-	must(t, harness.AwaitCommand(within(t, d), "the servers are "+strings.Join(want, ", "), func(ctx context.Context) error {
+	testkit.Must(t, harness.AwaitCommand(within(t, d), "the servers are "+strings.Join(want, ", "), func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, programs.Holt, "member", "list", "-o", "json", "--kubeconfig", c.Local.Kubeconfig())
 		out, err := cmd.Output()
 		if err != nil {
@@ -60,7 +61,7 @@ func background(t *testing.T, args []string) (ended <-chan error, out *strings.B
 	out = &strings.Builder{}
 	cmd := exec.CommandContext(t.Context(), programs.Holt, args...)
 	cmd.Stdout, cmd.Stderr = out, out
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	done := make(chan error, 1)
 	go func() { done <- cmd.Wait(); close(done) }()
 	t.Cleanup(func() {
@@ -81,10 +82,10 @@ func TestServersComeAndGo(t *testing.T) {
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true", "stranger voter true")
 
 	// A dead one is removed, and comes back by itself.
-	must(t, c.Local.Kill(within(t, bound), "server-3"))
+	testkit.Must(t, c.Local.Kill(within(t, bound), "server-3"))
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter false", "stranger voter true")
 	awaitMembers(t, c, removalBound, "server-1 voter true", "server-2 voter true", "stranger voter true")
-	must(t, c.Local.Start(within(t, bound), "server-3"))
+	testkit.Must(t, c.Local.Start(within(t, bound), "server-3"))
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true", "stranger voter true")
 
 	// One that is removed on purpose ends, and its data stays out.
@@ -99,7 +100,7 @@ func TestServersComeAndGo(t *testing.T) {
 	refused(t, args, "the server stranger was removed", "move its data folder aside", "holt token create --role server")
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 	_, err := c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // TestLostMajority takes the power of two servers of three for good, and goes on with the third.
@@ -107,19 +108,19 @@ func TestLostMajority(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 3})
 	const namespace = "lost"
-	must(t, c.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
 	kubectl(t, c, "create", "configmap", "before", "-n", namespace, "--from-literal=written=before")
 	_, err := c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	data := func(host string) string {
 		return filepath.Join(filepath.Dir(filepath.Dir(c.Local.LogFile(host))), "data")
 	}
 
 	refused(t, []string{"server", "recover", "--data-dir", data("server-1"), "--yes"}, "in use by another server")
 	refused(t, []string{"server", "recover", "--data-dir", t.TempDir(), "--yes"}, "not the data folder of a server")
-	must(t, c.Local.Kill(within(t, bound), "server-2"))
-	must(t, c.Local.Kill(within(t, bound), "server-3"))
-	must(t, c.Local.Stop(within(t, bound), "server-1"))
+	testkit.Must(t, c.Local.Kill(within(t, bound), "server-2"))
+	testkit.Must(t, c.Local.Kill(within(t, bound), "server-3"))
+	testkit.Must(t, c.Local.Stop(within(t, bound), "server-1"))
 	refused(t, []string{"server", "recover", "--data-dir", data("server-1")}, "nothing was changed: say --yes")
 	out := holt(t, "server", "recover", "--data-dir", data("server-1"), "--yes")
 	for _, text := range []string{"server-2 at ", "server-3 at ", "server-1 is the only server", "holt token create --role server"} {
@@ -128,31 +129,31 @@ func TestLostMajority(t *testing.T) {
 		}
 	}
 
-	must(t, c.Local.Start(within(t, bound), "server-1"))
+	testkit.Must(t, c.Local.Start(within(t, bound), "server-1"))
 	awaitMembers(t, c, bound, "server-1 voter true")
-	must(t, harness.Await(within(t, bound), "a write succeeds", func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "a write succeeds", func(ctx context.Context) error {
 		return harness.WriteConfigMap(ctx, c.At("server-1"), namespace, fmt.Sprint("after-", time.Now().UnixNano()))
 	}))
 	checkWritten(t, c, namespace, []string{"before"})
 
 	// The others are refused with what they have, and join with nothing.
-	must(t, c.Local.Start(within(t, bound), "server-2"))
-	must(t, harness.Await(within(t, bound), "server-2 is refused", func(context.Context) error {
+	testkit.Must(t, c.Local.Start(within(t, bound), "server-2"))
+	testkit.Must(t, harness.Await(within(t, bound), "server-2 is refused", func(context.Context) error {
 		log, err := os.ReadFile(c.Local.LogFile("server-2"))
 		if err == nil && !strings.Contains(string(log), "the cluster was recovered from another server") {
 			err = fmt.Errorf("it says:\n%s", log)
 		}
 		return err
 	}))
-	must(t, c.Local.Kill(within(t, bound), "server-2")) // its process may not have ended yet
+	testkit.Must(t, c.Local.Kill(within(t, bound), "server-2")) // its process may not have ended yet
 	for _, host := range []string{"server-2", "server-3"} {
-		must(t, os.RemoveAll(data(host)))
-		must(t, os.Mkdir(data(host), 0o700))
-		must(t, c.Local.Start(within(t, bound), host))
+		testkit.Must(t, os.RemoveAll(data(host)))
+		testkit.Must(t, os.Mkdir(data(host), 0o700))
+		testkit.Must(t, c.Local.Start(within(t, bound), host))
 	}
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 	_, err = c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // TestStopOfTheLeader ends the leader's process in good order while clients write: no write may fail.
@@ -160,12 +161,12 @@ func TestStopOfTheLeader(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 3})
 	const namespace = "stop"
-	must(t, c.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
 	for round := range 3 {
 		writer := harness.StartWriter(t.Context(), c.API, namespace, fmt.Sprint("written-", round), 4)
 		enough := func(more int) {
 			before, _ := writer.Acked()
-			must(t, harness.Await(within(t, bound), "there are writes", func(context.Context) error {
+			testkit.Must(t, harness.Await(within(t, bound), "there are writes", func(context.Context) error {
 				if n, last := writer.Acked(); n < before+more {
 					return fmt.Errorf("%d more were acknowledged; last error: %w", n-before, last)
 				}
@@ -174,8 +175,8 @@ func TestStopOfTheLeader(t *testing.T) {
 		}
 		enough(100)
 		leader, err := c.Leader(within(t, bound))
-		must(t, err)
-		must(t, c.Local.Stop(within(t, bound), leader))
+		testkit.Must(t, err)
+		testkit.Must(t, c.Local.Stop(within(t, bound), leader))
 		enough(100)
 		_, last := writer.Acked()
 		acked, failed := writer.Stop()
@@ -183,8 +184,8 @@ func TestStopOfTheLeader(t *testing.T) {
 			t.Errorf("round %d: %d of %d writes failed when %s was stopped, the last with: %v", round, failed, failed+len(acked), leader, last)
 		}
 		checkWritten(t, c, namespace, acked)
-		must(t, c.Local.Start(within(t, bound), leader))
+		testkit.Must(t, c.Local.Start(within(t, bound), leader))
 		_, err = c.AwaitSameState(within(t, bound))
-		must(t, err)
+		testkit.Must(t, err)
 	}
 }

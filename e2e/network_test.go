@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // networkNode is the only agent of a cluster, with the Service whoami and a pod named client.
@@ -30,9 +31,9 @@ func TestNodeNetwork(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1})
 	n := networkNode{c, c.Agents()[0]}
 	// The listeners are there before the agent, as after a boot.
-	must(t, c.Local.Stop(within(t, bound), n.host.Name))
+	testkit.Must(t, c.Local.Stop(within(t, bound), n.host.Name))
 	n.listen(t, ":53", ":80", ":443")
-	must(t, c.Local.Start(within(t, bound), n.host.Name))
+	testkit.Must(t, c.Local.Start(within(t, bound), n.host.Name))
 	whoamiIn(t, c, "net", 1)
 	kubectl(t, c, "run", "-n", "net", "client", "--image=holt.local/toolbox:1", "--", "sleep")
 
@@ -53,7 +54,7 @@ func (n networkNode) testWildcardListeners(t *testing.T) {
 func (n networkNode) testHostPorts(t *testing.T) {
 	manifest := func(dir, name string, port int32) string {
 		file := filepath.Join(dir, name+".yaml")
-		must(t, os.WriteFile(file, fmt.Appendf(nil, `apiVersion: v1
+		testkit.Must(t, os.WriteFile(file, fmt.Appendf(nil, `apiVersion: v1
 kind: Pod
 metadata: {name: %s, namespace: net}
 spec:
@@ -69,17 +70,17 @@ spec:
 		n.awaitWget(t, nodeURL(n.host, 8081), "pod=ingress ")
 		n.awaitWget(t, nodeURL(n.host, 8082), "pod=static")
 		_, err := harness.AwaitAnswers(within(t, bound), nodeURL(n.host, 8081), 1)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	served()
 	n.awaitOutput(t, "Failed HostPortInUse", "get", "-n", "net", "pod/greedy", "-o", "jsonpath={.status.phase} {.status.reason}")
 
-	must(t, n.cluster.Local.KillProcess(within(t, bound), n.host.Name))
-	must(t, n.cluster.Local.Start(within(t, bound), n.host.Name))
+	testkit.Must(t, n.cluster.Local.KillProcess(within(t, bound), n.host.Name))
+	testkit.Must(t, n.cluster.Local.Start(within(t, bound), n.host.Name))
 	served()
 
 	kubectl(t, n.cluster, "delete", "-n", "net", "pod/ingress")
-	must(t, harness.Await(within(t, bound), "the port is closed", func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "the port is closed", func(ctx context.Context) error {
 		if _, err := harness.Ask(ctx, nodeURL(n.host, 8081)); !errors.Is(err, syscall.ECONNREFUSED) {
 			return fmt.Errorf("got %v", err)
 		}
@@ -113,7 +114,7 @@ func (n networkNode) awaitWget(t *testing.T, url, want string) {
 // awaitOutput runs kubectl until its output or its error contains want.
 func (n networkNode) awaitOutput(t *testing.T, want string, args ...string) {
 	t.Helper()
-	must(t, harness.AwaitCommand(within(t, bound), "kubectl prints "+want, func(ctx context.Context) error {
+	testkit.Must(t, harness.AwaitCommand(within(t, bound), "kubectl prints "+want, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, bound/4)
 		defer cancel()
 		if got := fmt.Sprint(n.cluster.Kubectl(ctx, args...)); !strings.Contains(got, want) {
@@ -144,7 +145,7 @@ func (n networkNode) listen(t *testing.T, addrs ...string) {
 	})}
 	t.Cleanup(func() { _ = server.Close() })
 	for _, addr := range addrs {
-		must(t, n.enter(func() error {
+		testkit.Must(t, n.enter(func() error {
 			socket, err := net.ListenPacket("udp4", addr)
 			if err != nil {
 				return err

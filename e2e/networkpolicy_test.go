@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 const policyManifest = `apiVersion: networking.k8s.io/v1
@@ -48,7 +49,7 @@ func TestNetworkPolicyAndDNSSettings(t *testing.T) {
 	kubectl(t, c, append(settings, "aliases=shop.test whoami.net.svc.cluster.local", "--from-literal", "upstreams=127.0.0.1")...)
 	whoamiIn(t, c, "net", 1)
 	pods, err := c.Pods(within(t, bound), "net", "app=whoami")
-	must(t, err)
+	testkit.Must(t, err)
 	server, client := networkNode{c, c.Agents()[0]}, networkNode{c, c.Agents()[1]}
 	if pods[0].Spec.NodeName != server.host.Name {
 		server, client = client, server
@@ -61,7 +62,7 @@ func TestNetworkPolicyAndDNSSettings(t *testing.T) {
 		}
 	}
 	file := filepath.Join(t.TempDir(), "policy.yaml")
-	must(t, os.WriteFile(file, fmt.Appendf(nil, policyManifest, client.host.Name), 0o600))
+	testkit.Must(t, os.WriteFile(file, fmt.Appendf(nil, policyManifest, client.host.Name), 0o600))
 	kubectl(t, c, "create", "-n", "net", "-f", file)
 	client.awaitOutput(t, "error:", "logs", "-n", "net", "client", "-c", "first")
 	if log := kubectl(t, c, "logs", "-n", "net", "client", "-c", "first"); !strings.Contains(log, "Timeout") && !strings.Contains(log, "deadline") {
@@ -73,7 +74,7 @@ func TestNetworkPolicyAndDNSSettings(t *testing.T) {
 	site := func(want string) {
 		t.Helper()
 		for _, n := range c.Agents() {
-			must(t, harness.Await(within(t, bound), "the site answers "+want, func(ctx context.Context) error {
+			testkit.Must(t, harness.Await(within(t, bound), "the site answers "+want, func(ctx context.Context) error {
 				if got := fmt.Sprint(harness.Ask(ctx, nodeURL(n, 80))); !strings.Contains(got, want) {
 					return errors.New(got)
 				}
@@ -89,14 +90,14 @@ func TestNetworkPolicyAndDNSSettings(t *testing.T) {
 
 	kubectl(t, c, "label", "-n", "net", "pod/client", "--overwrite", "role=stranger")
 	expect(dropped)
-	must(t, c.Local.KillProcess(within(t, bound), server.host.Name))
-	must(t, c.Local.Start(within(t, bound), server.host.Name))
+	testkit.Must(t, c.Local.KillProcess(within(t, bound), server.host.Name))
+	testkit.Must(t, c.Local.Start(within(t, bound), server.host.Name))
 	server.shell(t, "nft list table inet holt-policy; nft flush ruleset")
 	expect(dropped)
 
 	kubectl(t, c, "delete", "-n", "net", "networkpolicies", "--all")
 	expect(answered)
-	must(t, harness.Await(within(t, bound), "the tables are gone", func(context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "the tables are gone", func(context.Context) error {
 		if tables := server.shell(t, "nft list tables") + client.shell(t, "nft list tables"); strings.Contains(tables, "holt-policy") {
 			return errors.New(tables)
 		}
@@ -118,7 +119,7 @@ spec:
 func (n networkNode) testPolicy(t *testing.T, hosts ...string) {
 	t.Helper()
 	web, err := n.cluster.Pods(within(t, bound), "net", "app=web")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, addr := range web[0].Status.PodIPs {
 		hosts = append(hosts, net.JoinHostPort(addr.IP, "8080"))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
@@ -37,9 +38,9 @@ func TestOperator(t *testing.T) {
 	}
 
 	leader, err := c.Leader(within(t, bound))
-	must(t, err)
-	must(t, c.Local.Kill(within(t, bound), leader))
-	must(t, c.Local.Kill(within(t, bound), node))
+	testkit.Must(t, err)
+	testkit.Must(t, c.Local.Kill(within(t, bound), leader))
+	testkit.Must(t, c.Local.Kill(within(t, bound), node))
 	if now := greet(t, c, "second", "Grace"); now == node {
 		t.Errorf("the status names the dead node %s", node)
 	}
@@ -66,30 +67,30 @@ func operatorImage(t *testing.T) string {
 	}
 	folder := t.TempDir()
 	f, err := os.Create(filepath.Join(folder, "operator.tar"))
-	must(t, err)
+	testkit.Must(t, err)
 	err = ociarchive.Write(f, ociarchive.Spec{Name: "holt.local/operator:1", Config: ociv1.ImageConfig{Entrypoint: []string{"/operator"}},
 		Layers: []ociarchive.Layer{{"/operator": {Source: program, Mode: 0o755}}}})
-	must(t, errors.Join(err, f.Close()))
+	testkit.Must(t, errors.Join(err, f.Close()))
 	return folder
 }
 
 func installOperator(t *testing.T, c *harness.Cluster) {
 	ca, err := pki.NewAuthority(time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	pair, err := ca.Issue(pki.Subject{User: "greeter", DNS: []string{"greeter.default.svc"}}, time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	template, err := os.ReadFile("programs/operator/install.yaml")
-	must(t, err)
+	testkit.Must(t, err)
 	values := map[string][]byte{"CA": ca.CertPEM, "CERT": pair.CertPEM, "KEY": pair.KeyPEM}
 	manifest := os.Expand(string(template), func(name string) string { return base64.StdEncoding.EncodeToString(values[name]) })
 	file := filepath.Join(t.TempDir(), "install.yaml")
-	must(t, os.WriteFile(file, []byte(manifest), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(manifest), 0o600))
 	awaitOperator(t, c, "the operator is installed", func(ctx context.Context) error { // a new kind needs an answer of every server
 		_, err := c.Kubectl(ctx, "apply", "-f", file)
 		return err
 	})
 	_, err = c.AwaitPods(within(t, 2*bound), "default", "app=greeter", 2, nil)
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // greet applies a greeting, and checks both webhooks and the status. It returns the node of the leading replica.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestOutagesEvictNothing has real outages of the table in docs/operate/outages.md.
@@ -23,7 +24,7 @@ func TestOutagesEvictNothing(t *testing.T) {
 		return kubectl(t, c, "get", "-n", "outage", what, "-o", "jsonpath="+path)
 	}
 	pods := func(selector string) string {
-		must(t, harness.AwaitCommand(within(t, bound), "no node has a taint", func(ctx context.Context) error {
+		testkit.Must(t, harness.AwaitCommand(within(t, bound), "no node has a taint", func(ctx context.Context) error {
 			taints, err := c.Kubectl(ctx, "get", "nodes", "-o", "jsonpath={.items[*].spec.taints}")
 			if strings.TrimSpace(taints) != "" {
 				return errors.New(taints)
@@ -49,11 +50,11 @@ func TestOutagesEvictNothing(t *testing.T) {
 	} {
 		before := pods(o.unharmed)
 		for _, host := range o.hosts {
-			must(t, o.begin(t.Context(), host))
+			testkit.Must(t, o.begin(t.Context(), host))
 		}
 		time.Sleep(20 * time.Second) // the outage
 		for _, host := range o.hosts {
-			must(t, o.end(t.Context(), host))
+			testkit.Must(t, o.end(t.Context(), host))
 		}
 		if after := pods(o.unharmed); after != before {
 			t.Fatalf("pods after the outage of %v:\n%s\nbefore:\n%s", o.hosts, after, before)
@@ -73,7 +74,7 @@ func TestThreeMachines(t *testing.T) {
 	port := whoamiIn(t, c, "three", 3)
 	printed := func(pattern string, args ...string) {
 		t.Helper()
-		must(t, harness.AwaitCommand(within(t, bound), "kubectl prints "+pattern, func(ctx context.Context) error {
+		testkit.Must(t, harness.AwaitCommand(within(t, bound), "kubectl prints "+pattern, func(ctx context.Context) error {
 			cmd := exec.CommandContext(ctx, programs.Kubectl, append(args, "--request-timeout=5s", "--kubeconfig", c.Local.Kubeconfig())...)
 			if out, err := cmd.CombinedOutput(); err != nil || !regexp.MustCompile(pattern).Match(out) {
 				return errors.Join(err, errors.New(string(out)))
@@ -87,7 +88,7 @@ func TestThreeMachines(t *testing.T) {
 
 	victim := awaitHolder(t, c, "")
 	lost := time.Now()
-	must(t, c.Local.Kill(t.Context(), victim))
+	testkit.Must(t, c.Local.Kill(t.Context(), victim))
 	awaitHolder(t, c, victim)
 	t.Logf("the virtual IP moved %s after the power cut", time.Since(lost).Round(time.Millisecond))
 	printed("labeled", "label", "namespace", "three", "written=yes")
@@ -95,23 +96,23 @@ func TestThreeMachines(t *testing.T) {
 	for _, h := range c.Servers() {
 		if h.Name != victim {
 			_, err := harness.AwaitAnswers(within(t, bound), nodeURL(h, port), 3)
-			must(t, err)
+			testkit.Must(t, err)
 		}
 	}
-	must(t, c.Local.Start(t.Context(), victim))
+	testkit.Must(t, c.Local.Start(t.Context(), victim))
 	printed(allReady, "get", "nodes", "--context", victim)
 
 	// The kernel of a frozen holder goes on answering ARP until the address expires.
 	frozen := awaitHolder(t, c, "")
-	must(t, c.Local.Pause(t.Context(), frozen))
+	testkit.Must(t, c.Local.Pause(t.Context(), frozen))
 	awaitHolder(t, c, frozen)
 	printed("three", "get", "namespaces")
-	must(t, c.Local.Resume(t.Context(), frozen))
+	testkit.Must(t, c.Local.Resume(t.Context(), frozen))
 
 	// The agent ends with its server's process, and the next process starts another.
-	must(t, c.Local.KillProcess(t.Context(), frozen))
+	testkit.Must(t, c.Local.KillProcess(t.Context(), frozen))
 	printed(frozen+" +NotReady", "get", "nodes")
-	must(t, c.Local.Start(t.Context(), frozen))
+	testkit.Must(t, c.Local.Start(t.Context(), frozen))
 	printed(allReady, "get", "nodes")
 }
 
@@ -119,7 +120,7 @@ func TestThreeMachines(t *testing.T) {
 func awaitHolder(t *testing.T, c *harness.Cluster, not string) string {
 	t.Helper()
 	var holders []string
-	must(t, harness.Await(within(t, bound), "one server holds the virtual IP", func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "one server holds the virtual IP", func(ctx context.Context) error {
 		holders = nil
 		for _, h := range c.Servers() {
 			// It fails for a host without power, which holds nothing.

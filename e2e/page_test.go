@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // typedPage is a page of docs/, with a folder in which its commands reach a cluster.
@@ -21,11 +22,11 @@ func openPage(t *testing.T, c *harness.Cluster, file string) typedPage {
 	t.Helper()
 	dir := t.TempDir()
 	for name, target := range map[string]string{"kubectl": programs.Kubectl, "holt": programs.Holt, "examples": programs.Examples} {
-		must(t, os.Symlink(target, filepath.Join(dir, name)))
+		testkit.Must(t, os.Symlink(target, filepath.Join(dir, name)))
 	}
-	must(t, os.WriteFile(filepath.Join(dir, "variables"), fmt.Appendf(nil, "KUBECONFIG='%s' PATH=$PWD:$PATH\n", c.Local.Kubeconfig()), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "variables"), fmt.Appendf(nil, "KUBECONFIG='%s' PATH=$PWD:$PATH\n", c.Local.Kubeconfig()), 0o600))
 	text, err := os.ReadFile(filepath.Join("..", "docs", file))
-	must(t, err)
+	testkit.Must(t, err)
 	return typedPage{t, string(text), dir}
 }
 
@@ -54,7 +55,7 @@ func (p typedPage) typeSection(heading string, texts ...string) {
 // typeLine repeats a command until it succeeds, and returns the output of all attempts.
 func (p typedPage) typeLine(command string) (all string) {
 	p.t.Helper()
-	must(p.t, harness.AwaitCommand(within(p.t, 3*bound), command, func(ctx context.Context) error {
+	testkit.Must(p.t, harness.AwaitCommand(within(p.t, 3*bound), command, func(ctx context.Context) error {
 		out, err := typeCommand(ctx, p.dir, command)
 		all += out
 		return err

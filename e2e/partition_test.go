@@ -18,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // partitionsEnv says how often TestOneWriter takes the writer's node away; make e2e does it once in each way.
@@ -58,23 +59,23 @@ func TestOneWriter(t *testing.T) {
 	if n := os.Getenv(partitionsEnv); n != "" {
 		var err error
 		partitions, err = strconv.Atoi(n)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	c := ownCluster(t, usual)
 	const namespace = "writer"
-	must(t, c.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
 	file := filepath.Join(t.TempDir(), "writer.yaml")
-	must(t, os.WriteFile(file, []byte(oneWriter), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(oneWriter), 0o600))
 	kubectl(t, c, "apply", "-n", namespace, "-f", file)
 	writers := []*writer{awaitWriter(t, c, namespace, nil)}
 	for i := range partitions {
 		loss, last := losses[i%len(losses)], writers[len(writers)-1]
 		begun := time.Now()
-		must(t, loss.lose(c.Local, within(t, bound), last.node))
+		testkit.Must(t, loss.lose(c.Local, within(t, bound), last.node))
 		writers = append(writers, awaitWriter(t, c, namespace, last))
 		t.Logf("%s: replaced after %s", loss.name, time.Since(begun).Round(time.Millisecond))
-		must(t, loss.back(c.Local, within(t, bound), last.node))
-		must(t, c.AwaitNode(within(t, bound), last.node, true))
+		testkit.Must(t, loss.back(c.Local, within(t, bound), last.node))
+		testkit.Must(t, c.AwaitNode(within(t, bound), last.node, true))
 	}
 	checkWriters(t, writers)
 }
@@ -89,7 +90,7 @@ type writer struct {
 func awaitWriter(t *testing.T, c *harness.Cluster, namespace string, last *writer) *writer {
 	t.Helper()
 	w := &writer{}
-	must(t, harness.Await(within(t, 2*bound), "the writer runs", func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, 2*bound), "the writer runs", func(ctx context.Context) error {
 		pods, err := c.Pods(ctx, namespace, "app=writer")
 		if err != nil {
 			return err

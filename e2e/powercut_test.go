@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // powerCutsEnv says how often TestPowerCut cuts the power; make test does it a few times.
@@ -27,7 +28,7 @@ func TestPowerCut(t *testing.T) {
 	if n := os.Getenv(powerCutsEnv); n != "" {
 		var err error
 		cuts, err = strconv.Atoi(n)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("%d cuts, seed %d", cuts, seed)
@@ -36,19 +37,19 @@ func TestPowerCut(t *testing.T) {
 	server := room.Servers()[0].Name
 	disk := room.disks[server]
 	const namespace = "power"
-	must(t, room.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, room.NewNamespace(within(t, bound), namespace))
 	var acked []string
 	for cut := range cuts {
 		writer := harness.StartWriter(t.Context(), room.API, namespace, "cut-"+strconv.Itoa(cut), 4)
 		awaitAcked(t, writer, 1+random.IntN(500))
-		must(t, disk.PowerCut(within(t, bound)))
+		testkit.Must(t, disk.PowerCut(within(t, bound)))
 		names, _ := writer.Stop()
 		acked = append(acked, names...)
-		must(t, disk.Mount(within(t, bound)))
-		must(t, room.Local.Start(within(t, bound), server))
+		testkit.Must(t, disk.Mount(within(t, bound)))
+		testkit.Must(t, room.Local.Start(within(t, bound), server))
 		room.sameState(t)
 		// The client still holds connections to a host that has forgotten them.
-		must(t, harness.Await(within(t, bound), "the API answers", func(ctx context.Context) error {
+		testkit.Must(t, harness.Await(within(t, bound), "the API answers", func(ctx context.Context) error {
 			return room.API.Get(ctx, harness.Namespaces, "", namespace, &corev1.Namespace{})
 		}))
 		checkWritten(t, room.Cluster, namespace, acked)

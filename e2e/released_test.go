@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestReleasedInterfaceStays asks a cluster for every route, resource and metric in testdata/released. Additions are
@@ -31,7 +32,7 @@ func TestReleasedInterfaceStays(t *testing.T) {
 	makeTraffic(t, c)
 
 	tls, err := c.Identity().ClientTLS()
-	must(t, err)
+	testkit.Must(t, err)
 	api := &http.Transport{TLSClientConfig: tls, ForceAttemptHTTP2: true}
 	defer api.CloseIdleConnections()
 	eachReleased(t, "routes.txt", routeAnswers(api, harness.URL(c.Servers()[0])))
@@ -71,12 +72,12 @@ func TestReleasedInterfaceStays(t *testing.T) {
 func makeTraffic(t *testing.T, c *harness.Cluster) {
 	agent, port := c.Agents()[0], whoamiIn(t, c, "traffic", 1)
 	_, err := harness.AwaitAnswers(within(t, bound), nodeURL(agent, port), 1)
-	must(t, err)
+	testkit.Must(t, err)
 	certificate := ingresstest.Certificate(t, "site", "site.example")
 	certificate.Namespace = "traffic"
-	must(t, c.API.Create(within(t, bound), secretsResource, certificate))
+	testkit.Must(t, c.API.Create(within(t, bound), secretsResource, certificate))
 	kubectl(t, c, "create", "ingress", "-n", "traffic", "site", "--rule=site.example/*=whoami:80,tls=site")
-	must(t, harness.Await(within(t, bound), "the site answers", func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "the site answers", func(ctx context.Context) error {
 		return newSiteClient(agent.Address).once(ctx, "site.example", "site.example")
 	}))
 }
@@ -85,12 +86,12 @@ func makeTraffic(t *testing.T, c *harness.Cluster) {
 func eachReleased(t *testing.T, file string, check func(context.Context, []string) error) {
 	t.Run(file, func(t *testing.T) {
 		data, err := os.ReadFile(filepath.Join("testdata", "released", file))
-		must(t, err)
+		testkit.Must(t, err)
 		for line := range strings.Lines(string(data)) {
 			if strings.HasPrefix(line, "#") {
 				continue
 			}
-			must(t, harness.Await(within(t, bound), "the cluster offers "+strings.TrimSpace(line), func(ctx context.Context) error {
+			testkit.Must(t, harness.Await(within(t, bound), "the cluster offers "+strings.TrimSpace(line), func(ctx context.Context) error {
 				return check(ctx, strings.Fields(line))
 			}))
 		}

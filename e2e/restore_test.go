@@ -21,6 +21,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestLargeBackup restores a state of $HOLT_BACKUP_MB that does not compress. With -v it prints times and peak memory.
@@ -28,7 +29,7 @@ import (
 func TestLargeBackup(t *testing.T) {
 	sideBySide(t, short)
 	megabytes, err := strconv.Atoi(cmp.Or(os.Getenv("HOLT_BACKUP_MB"), "10"))
-	must(t, err)
+	testkit.Must(t, err)
 	restoreBothWays(t, programs.Holt, megabytes, 1)
 }
 
@@ -45,33 +46,33 @@ func restoreBothWays(t *testing.T, writer string, megabytes, agents int) {
 	t.Run("into an empty folder", func(t *testing.T) {
 		p := programs
 		p.Holt = filepath.Join(dir, "holt")
-		must(t, os.Symlink(writer, p.Holt))
+		testkit.Must(t, os.Symlink(writer, p.Holt))
 		c := ownClusterOf(t, p, harness.Size{Servers: 1, Agents: agents})
 		if agents > 0 {
 			whoamiIn(t, c, "survivor", 1)
 		}
 		pods, err := c.Pods(t.Context(), "survivor", "")
-		must(t, err)
+		testkit.Must(t, err)
 		for i := range megabytes {
-			must(t, c.API.Create(t.Context(), secretsResource, randomSecret(i)))
+			testkit.Must(t, c.API.Create(t.Context(), secretsResource, randomSecret(i)))
 		}
 		logServerMemory(t, c, "filled")
-		must(t, os.WriteFile(keys, measured(t, writer, "keys", "export", "--kubeconfig", c.Local.Kubeconfig()), 0o600))
+		testkit.Must(t, os.WriteFile(keys, measured(t, writer, "keys", "export", "--kubeconfig", c.Local.Kubeconfig()), 0o600))
 		measured(t, writer, "snapshot", "save", file, "--kubeconfig", c.Local.Kubeconfig())
 		logServerMemory(t, c, "after the save")
 		measured(t, programs.Holt, "snapshot", "inspect", file, "--keyring", keys)
 
 		server := c.Servers()[0]
-		must(t, c.Local.KillProcess(t.Context(), server.Name))
-		must(t, os.RemoveAll(c.Local.DataDir(server.Name)))
-		must(t, os.Remove(p.Holt))
-		must(t, os.Symlink(programs.Holt, p.Holt))
+		testkit.Must(t, c.Local.KillProcess(t.Context(), server.Name))
+		testkit.Must(t, os.RemoveAll(c.Local.DataDir(server.Name)))
+		testkit.Must(t, os.Remove(p.Holt))
+		testkit.Must(t, os.Symlink(programs.Holt, p.Holt))
 		measured(t, p.Holt, "server", "restore", file, "--keyring", keys,
 			"--name", server.Name, "--bind", server.Address, "--data-dir", c.Local.DataDir(server.Name))
 		began := time.Now()
-		must(t, c.Local.Start(t.Context(), server.Name))
+		testkit.Must(t, c.Local.Start(t.Context(), server.Name))
 		_, err = c.AwaitSameState(within(t, 10*bound))
-		must(t, err)
+		testkit.Must(t, err)
 		logServerMemory(t, c, fmt.Sprintf("started in %.1f s", time.Since(began).Seconds()))
 		checkSecrets(t, c, megabytes)
 		if agents > 0 { // the agent takes new pods without a new join, and has left its old pod alone
@@ -81,18 +82,18 @@ func restoreBothWays(t *testing.T, writer string, megabytes, agents int) {
 	})
 	t.Run("into a running cluster", func(t *testing.T) {
 		servers, err := strconv.Atoi(cmp.Or(os.Getenv("HOLT_BACKUP_SERVERS"), "1"))
-		must(t, err)
+		testkit.Must(t, err)
 		c := ownCluster(t, harness.Size{Servers: servers})
 		before, err := c.AwaitSameState(within(t, bound))
-		must(t, err)
+		testkit.Must(t, err)
 		percent, err := strconv.Atoi(cmp.Or(os.Getenv("HOLT_BACKUP_CPU_PERCENT"), "0"))
-		must(t, err)
+		testkit.Must(t, err)
 		for _, s := range c.Servers() {
-			must(t, localcluster.LimitCPU(c.Local, s.Name, percent))
+			testkit.Must(t, localcluster.LimitCPU(c.Local, s.Name, percent))
 		}
 		measured(t, programs.Holt, "snapshot", "restore", file, "--keyring", keys, "--yes", "--kubeconfig", c.Local.Kubeconfig())
 		after, err := c.AwaitSameState(within(t, 10*bound))
-		must(t, err)
+		testkit.Must(t, err)
 		logServerMemory(t, c, fmt.Sprintf("after the restore and %d elections", after.Term-before.Term))
 		checkSecrets(t, c, megabytes)
 	})
@@ -114,7 +115,7 @@ func checkSecrets(t *testing.T, c *harness.Cluster, n int) {
 	t.Helper()
 	for i := range n {
 		want, got := randomSecret(i), corev1.Secret{}
-		must(t, harness.Await(within(t, bound), "reading "+want.Name, func(ctx context.Context) error {
+		testkit.Must(t, harness.Await(within(t, bound), "reading "+want.Name, func(ctx context.Context) error {
 			return c.API.Get(ctx, secretsResource, want.Namespace, want.Name, &got)
 		}))
 		if string(got.Data["a"]) != string(want.Data["a"]) {
@@ -141,13 +142,13 @@ func measured(t *testing.T, holt string, args ...string) []byte {
 func logServerMemory(t *testing.T, c *harness.Cluster, when string) {
 	t.Helper()
 	hosts, err := c.Local.Hosts(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	for _, h := range hosts[:len(c.Servers())] {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.PID))
-		must(t, err)
+		testkit.Must(t, err)
 		mebibytes := func(field string) int {
 			n, err := strconv.Atoi(string(regexp.MustCompile(field + `:\s*(\d+)`).FindSubmatch(status)[1]))
-			must(t, err)
+			testkit.Must(t, err)
 			return n >> 10
 		}
 		t.Logf("%s, %s: peak %d MiB, %d MiB without files now", h.Name, when, mebibytes("VmHWM"), mebibytes("RssAnon"))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // sentPerSecond is the rate of each of two loads, over new and over kept-alive connections. A busy machine sends less.
@@ -36,7 +37,7 @@ func TestRollingUpdateLosesNoRequest(t *testing.T) {
 		fmt.Sprintf(`--overrides={"spec":{"hostNetwork":true,"nodeName":%q}}`, c.Agents()[0].Name))
 	kubectl(t, c, "wait", "-n", namespace, "pod/load", "pod/steady", "--for=condition=Ready", "--timeout=60s")
 	_, err := harness.AwaitAnswers(within(t, bound), nodeURL(c.Agents()[0], 8080), 1)
-	must(t, err)
+	testkit.Must(t, err)
 	stopSteady := sync.OnceValue(harness.StartLoad(sentPerSecond, nodeURL(c.Agents()[0], 8080)).Stop)
 	defer stopSteady()
 
@@ -69,17 +70,17 @@ func TestDrainLosesNoRequest(t *testing.T) {
 	urls := awaitNodePorts(t, c, whoamiIn(t, c, namespace, 3))
 	kubectl(t, c, "create", "pdb", "-n", namespace, "whoami", "--selector=app=whoami", "--min-available=1")
 	pods, err := c.AwaitPods(within(t, bound), namespace, "app=whoami", 3, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	node := pods[0].Spec.NodeName
 	loseNoRequest(t, urls, func() {
 		kubectl(t, c, "drain", node, "--timeout=90s")
 		_, err := c.AwaitPods(within(t, bound), namespace, "app=whoami", 3, func(p *corev1.Pod) bool { return p.Spec.NodeName != node })
-		must(t, err)
+		testkit.Must(t, err)
 	})
 	machine, err := c.Gateway()
-	must(t, err)
+	testkit.Must(t, err)
 	for _, url := range urls {
-		must(t, harness.Await(within(t, bound), "the pods see the client's address through "+url, func(ctx context.Context) error {
+		testkit.Must(t, harness.Await(within(t, bound), "the pods see the client's address through "+url, func(ctx context.Context) error {
 			a, err := harness.Ask(ctx, url)
 			if err == nil && a.Client != machine.String() {
 				err = fmt.Errorf("they see %s", a.Client)
@@ -96,11 +97,11 @@ func TestDrainLosesNoRequest(t *testing.T) {
 	cut := harness.StartKeptAliveLoad(sentPerSecond/5, urls[drained])
 	defer cut.Stop()
 	loseNoRequest(t, []string{urls[1-drained]}, func() {
-		must(t, c.Local.KillProcess(within(t, bound), node))
+		testkit.Must(t, c.Local.KillProcess(within(t, bound), node))
 		restart := time.Now()
-		must(t, c.Local.Start(within(t, bound), node))
+		testkit.Must(t, c.Local.Start(within(t, bound), node))
 		_, err := harness.AwaitAnswers(within(t, bound), urls[drained], 1)
-		must(t, err)
+		testkit.Must(t, err)
 		t.Log("the node port answers after", time.Since(restart))
 	})
 }
@@ -111,7 +112,7 @@ func awaitNodePorts(t *testing.T, c *harness.Cluster, port int32) (urls []string
 	for _, agent := range c.Agents() {
 		urls = append(urls, nodeURL(agent, port))
 		_, err := harness.AwaitAnswers(within(t, bound), nodeURL(agent, port), 3)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	return urls
 }
@@ -140,7 +141,7 @@ func loseNoRequest(t *testing.T, urls []string, change func()) (reports []harnes
 func awaitRollout(t *testing.T, c *harness.Cluster, namespace string) {
 	t.Helper()
 	kubectl(t, c, "rollout", "status", "-n", namespace, "deployment/whoami", "--timeout=90s")
-	must(t, harness.Await(within(t, bound), "the old pods have gone", func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "the old pods have gone", func(ctx context.Context) error {
 		list, err := harness.List[corev1.PodList](ctx, c.API, harness.PodsKind, namespace, "app=whoami")
 		if err == nil && len(list.Items) != 3 {
 			err = fmt.Errorf("there are %v", harness.Describe(list.Items))

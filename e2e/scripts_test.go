@@ -23,6 +23,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestScripts runs the scripts that share a cluster.
@@ -35,7 +36,7 @@ func TestScripts(t *testing.T) {
 // TestScriptsWithTheirOwnCluster runs the scripts that take hosts away.
 func TestScriptsWithTheirOwnCluster(t *testing.T) {
 	files, err := filepath.Glob("testdata/own/*.txtar")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
 			sideBySide(t, medium)
@@ -48,9 +49,9 @@ func TestScriptsWithTheirOwnCluster(t *testing.T) {
 func runScripts(t *testing.T, c *harness.Cluster, p testscript.Params) {
 	t.Helper()
 	programs := t.TempDir()
-	must(t, os.Symlink(c.Programs().Kubectl, filepath.Join(programs, "kubectl")))
-	must(t, os.Symlink(c.Programs().Holt, filepath.Join(programs, "holt")))
-	must(t, os.Symlink(c.Programs().Helm, filepath.Join(programs, "helm")))
+	testkit.Must(t, os.Symlink(c.Programs().Kubectl, filepath.Join(programs, "kubectl")))
+	testkit.Must(t, os.Symlink(c.Programs().Holt, filepath.Join(programs, "holt")))
+	testkit.Must(t, os.Symlink(c.Programs().Helm, filepath.Join(programs, "helm")))
 	s := scripted{c}
 	ownSetup := p.Setup
 	running := make(chan struct{}, min(runtime.GOMAXPROCS(0), 4))

@@ -24,6 +24,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestSite types the commands of docs/network/ingress.md, and then changes the site under load.
@@ -34,11 +35,11 @@ func TestSite(t *testing.T) {
 	ingresses := networkingv1.SchemeGroupVersion.WithResource("ingresses")
 	await := func(what string, probe func(context.Context) error) {
 		t.Helper()
-		must(t, harness.Await(within(t, bound), what, probe))
+		testkit.Must(t, harness.Await(within(t, bound), what, probe))
 	}
 	awaitStatus := func(want ...string) {
 		t.Helper()
-		must(t, harness.AwaitCommand(within(t, bound), "the status", func(ctx context.Context) error {
+		testkit.Must(t, harness.AwaitCommand(within(t, bound), "the status", func(ctx context.Context) error {
 			out, err := c.Kubectl(ctx, "get", "ingress", "site", "-o", "jsonpath={.status.loadBalancer.ingress[*].ip}")
 			if !slices.Equal(strings.Fields(out), slices.Sorted(slices.Values(want))) {
 				return errors.Join(err, fmt.Errorf("it has %q, want %q", out, want))
@@ -66,17 +67,17 @@ func TestSite(t *testing.T) {
 		host := fmt.Sprintf("v%d.example", i)
 		secret, secrets := ingresstest.Certificate(t, "site-tls", host, "site.example"), corev1.SchemeGroupVersion.WithResource("secrets")
 		if i == 0 {
-			must(t, api.Create(within(t, bound), secrets, secret))
+			testkit.Must(t, api.Create(within(t, bound), secrets, secret))
 		} else {
-			must(t, api.Update(within(t, bound), secrets, secret, ""))
+			testkit.Must(t, api.Update(within(t, bound), secrets, secret, ""))
 		}
 		patch := fmt.Sprintf(`[{"op":"copy","from":"/spec/rules/0","path":"/spec/rules/1"},{"op":"replace","path":"/spec/rules/1/host","value":%q}]`, host)
-		must(t, api.Patch(within(t, bound), ingresses, "default", "site", "", types.JSONPatchType, []byte(patch), &networkingv1.Ingress{}))
+		testkit.Must(t, api.Patch(within(t, bound), ingresses, "default", "site", "", types.JSONPatchType, []byte(patch), &networkingv1.Ingress{}))
 		for _, node := range c.Agents() {
 			await("the new route", func(ctx context.Context) error { return newSiteClient(node.Address).once(ctx, host, "") })
 		}
 		for _, node := range c.Agents() {
-			must(t, newSiteClient(node.Address).once(within(t, bound), "site.example", host))
+			testkit.Must(t, newSiteClient(node.Address).once(within(t, bound), "site.example", host))
 		}
 	}
 	kubectl(t, c, "cordon", first.Name)
@@ -85,11 +86,11 @@ func TestSite(t *testing.T) {
 	awaitStatus(first.Address, second.Address)
 	stopFirst()
 
-	must(t, c.Local.Stop(within(t, bound), first.Name))
+	testkit.Must(t, c.Local.Stop(within(t, bound), first.Name))
 	awaitStatus(second.Address)
-	must(t, c.Local.Start(within(t, bound), first.Name))
+	testkit.Must(t, c.Local.Start(within(t, bound), first.Name))
 	awaitStatus(first.Address, second.Address)
-	must(t, newSiteClient(first.Address).once(within(t, bound), "site.example", "v4.example"))
+	testkit.Must(t, newSiteClient(first.Address).once(within(t, bound), "site.example", "v4.example"))
 	stopSecond()
 
 	page.typeSection("Settings")
@@ -108,11 +109,11 @@ func TestSiteOutlivesItsAgent(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Combined: true})
 	host := c.Servers()[0]
-	must(t, c.API.Create(within(t, bound), networkingv1.SchemeGroupVersion.WithResource("ingresses"),
+	testkit.Must(t, c.API.Create(within(t, bound), networkingv1.SchemeGroupVersion.WithResource("ingresses"),
 		ingresstest.New("site", "default none", "permanent-redirect: /moved")))
 	get := func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, nodeURL(host, 80), nil)
-		must(t, err)
+		testkit.Must(t, err)
 		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
 		if err != nil {
 			return err
@@ -123,28 +124,28 @@ func TestSiteOutlivesItsAgent(t *testing.T) {
 		}
 		return nil
 	}
-	must(t, harness.Await(within(t, bound), "the site answers", get))
+	testkit.Must(t, harness.Await(within(t, bound), "the site answers", get))
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		child, err := exec.Command("pgrep", "--parent", strconv.Itoa(host.PID), "--full", "agent --token-file").Output()
-		must(t, err)
+		testkit.Must(t, err)
 		agent, err := strconv.Atoi(strings.TrimSpace(string(child)))
-		must(t, err)
+		testkit.Must(t, err)
 		stop := func() {}
 		if signal == syscall.SIGTERM {
 			stop = postOnLastingConnections(t, nodeURL(host, 80))
 		}
-		must(t, syscall.Kill(agent, signal))
-		must(t, harness.Await(within(t, bound), "the agent has ended", func(context.Context) error {
+		testkit.Must(t, syscall.Kill(agent, signal))
+		testkit.Must(t, harness.Await(within(t, bound), "the agent has ended", func(context.Context) error {
 			if syscall.Kill(agent, 0) == nil {
 				return errors.New("it runs")
 			}
 			return nil
 		}))
-		must(t, get(within(t, bound)))
+		testkit.Must(t, get(within(t, bound)))
 		stop()
 	}
 	kubectl(t, c, "delete", "ingress", "site")
-	must(t, harness.Await(within(t, bound), "the stored socket is closed", func(ctx context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "the stored socket is closed", func(ctx context.Context) error {
 		if err := get(ctx); !errors.Is(err, syscall.ECONNREFUSED) {
 			return fmt.Errorf("the result is %v", err)
 		}
@@ -166,7 +167,7 @@ func postOnLastingConnections(t *testing.T, url string) (stop func()) {
 		transport.Protocols.SetHTTP1(!http2)
 		transport.Protocols.SetUnencryptedHTTP2(http2)
 		req, err := http.NewRequest(http.MethodPost, url, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		post := func() bool {
 			resp, err := transport.RoundTrip(req.Clone(req.Context()))
 			if err == nil {

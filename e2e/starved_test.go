@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/overview"
 )
 
@@ -34,15 +35,15 @@ func TestStarvedServers(t *testing.T) {
 		t.Skip("set " + starvedEnv + "=10m to run it")
 	}
 	length, err := time.ParseDuration(os.Getenv(starvedEnv))
-	must(t, err)
+	testkit.Must(t, err)
 	percent, err := strconv.Atoi(cmp.Or(os.Getenv(starvedPercentEnv), "5"))
-	must(t, err)
+	testkit.Must(t, err)
 	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1})
 	before, err := c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	limit := func(percent int) {
 		for _, s := range c.Servers() {
-			must(t, localcluster.LimitCPU(c.Local, s.Name, percent))
+			testkit.Must(t, localcluster.LimitCPU(c.Local, s.Name, percent))
 		}
 	}
 	limit(percent)
@@ -67,12 +68,12 @@ func TestStarvedServers(t *testing.T) {
 	limit(0)
 
 	var report overview.Report
-	must(t, c.API.Do(within(t, bound), client.Request{Method: http.MethodGet, Path: overview.Path}, &report))
+	testkit.Must(t, c.API.Do(within(t, bound), client.Request{Method: http.MethodGet, Path: overview.Path}, &report))
 	for _, p := range report.Problems {
 		t.Logf("%s: %s", p.Object, p.Reason)
 	}
 	after, err := c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 	elections := after.Term - before.Term
 	t.Logf("in %d s: %d elections, a leader in %d s, %d writes acknowledged within a second", seconds, elections, led.Load(), written.Load())
 	if elections > 5 || 100*led.Load() < 95*seconds {

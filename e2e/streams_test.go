@@ -10,13 +10,14 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/e2e/streams"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestStreams runs small what make bench's scale runs large: all bytes arrive, however many streams there are.
 func TestStreams(t *testing.T) {
 	alone(t)
 	load, err := streams.New(sharedCluster(t))
-	must(t, err)
+	testkit.Must(t, err)
 	ctx := within(t, 3*bound)
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -39,11 +40,11 @@ func TestStreamsEndWithTheirHosts(t *testing.T) {
 	sideBySide(t, medium)
 	c := ownCluster(t, usual)
 	load, err := streams.New(c)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = load.Pod(within(t, bound), "clock", "tick", "100ms")
-	must(t, err)
+	testkit.Must(t, err)
 	pods, err := c.Pods(within(t, bound), "default", "streams=clock")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, loss := range []struct {
 		what string
 		kill func(context.Context, string) error
@@ -54,7 +55,7 @@ func TestStreamsEndWithTheirHosts(t *testing.T) {
 		{"the agent's machine loses its power", c.Local.Kill, pods[0].Spec.NodeName},
 	} {
 		ctx := within(t, 2*bound)
-		must(t, harness.Await(ctx, "the pod is reached", func(ctx context.Context) error {
+		testkit.Must(t, harness.Await(ctx, "the pod is reached", func(ctx context.Context) error {
 			return load.Exec(ctx, "clock", remotecommand.StreamOptions{Stdout: io.Discard}, "/bin/toolbox", "id")
 		}))
 		log, session := newFirst(), newFirst()
@@ -70,13 +71,13 @@ func TestStreamsEndWithTheirHosts(t *testing.T) {
 				t.Fatalf("before %s, a stream ended: %v", loss.what, err)
 			}
 		}
-		must(t, loss.kill(ctx, loss.host))
+		testkit.Must(t, loss.kill(ctx, loss.host))
 		for range 2 {
 			if err := <-ended; err == nil || ctx.Err() != nil {
 				t.Errorf("when %s, a stream ended with %v", loss.what, err)
 			}
 		}
-		must(t, c.Local.Start(ctx, loss.host))
+		testkit.Must(t, c.Local.Start(ctx, loss.host))
 	}
 }
 

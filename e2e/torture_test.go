@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/e2e/torture/trial"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // The short form of make torture: the same load and the same judgement, with a schedule that is always the same.
@@ -36,7 +37,7 @@ func torture(t *testing.T, o trial.Options) {
 	report, err := trial.Run(t.Context(), c, o)
 	if report != nil {
 		var text strings.Builder
-		must(t, report.Write(&text))
+		testkit.Must(t, report.Write(&text))
 		t.Log(text.String())
 		if report.Failed() {
 			// Not the test's own folder, which goes when the test ends.
@@ -44,5 +45,5 @@ func torture(t *testing.T, o trial.Options) {
 			t.Errorf("promises were broken; see %v %v", files, saving)
 		}
 	}
-	must(t, err)
+	testkit.Must(t, err)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestTour types the tour of docs/start/local.md into a shell, in a folder that looks as make run leaves it. Like a person, it
@@ -22,12 +23,12 @@ func TestTour(t *testing.T) {
 	sideBySide(t, medium)
 	dir, name := t.TempDir(), newName()
 	bin := filepath.Join(dir, "bin")
-	must(t, os.Mkdir(bin, 0o700))
-	must(t, os.Symlink(programs.Kubectl, filepath.Join(bin, "kubectl")))
-	must(t, os.Symlink(programs.Examples, filepath.Join(dir, "examples")))
+	testkit.Must(t, os.Mkdir(bin, 0o700))
+	testkit.Must(t, os.Symlink(programs.Kubectl, filepath.Join(bin, "kubectl")))
+	testkit.Must(t, os.Symlink(programs.Examples, filepath.Join(dir, "examples")))
 	holt := fmt.Sprintf("#!/bin/sh\nexec '%s' \"$@\" --name %s\n", programs.Holt, name)
-	must(t, os.WriteFile(filepath.Join(bin, "holt"), []byte(holt), 0o700))
-	must(t, os.WriteFile(filepath.Join(dir, "variables"), nil, 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(bin, "holt"), []byte(holt), 0o700))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "variables"), nil, 0o600))
 	t.Cleanup(func() {
 		if out, err := exec.Command(programs.Holt, "down", "--name", name).CombinedOutput(); err != nil {
 			t.Errorf("holt down: %v: %s", err, out)
@@ -43,7 +44,7 @@ func TestTour(t *testing.T) {
 	outcome := []string{"kubectl wait deployment/whoami --for=jsonpath={.status.availableReplicas}=4"}
 	for _, command := range slices.Concat(makeRun, tourCommands(t), outcome) {
 		t.Log(command)
-		must(t, harness.AwaitCommand(within(t, 3*bound), "the command succeeds", func(ctx context.Context) error {
+		testkit.Must(t, harness.AwaitCommand(within(t, 3*bound), "the command succeeds", func(ctx context.Context) error {
 			_, err := typeCommand(ctx, dir, command)
 			return err
 		}))
@@ -69,7 +70,7 @@ func typeCommand(ctx context.Context, dir, command string) (string, error) {
 func tourCommands(t *testing.T) []string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/start/local.md")
-	must(t, err)
+	testkit.Must(t, err)
 	_, tour, _ := strings.Cut(string(page), "\n## A tour\n")
 	tour, _, _ = strings.Cut(tour, "\n## ")
 	var commands []string

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 const (
@@ -30,7 +31,7 @@ func TestUpgrade(t *testing.T) {
 	sideBySide(t, long)
 	u := startReleased(t)
 	c := u.cluster
-	must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
+	testkit.Must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade.yaml")
 	lives := harness.Lives(u.checkWorkloads())
 	ids := u.memberIDs(0)
@@ -68,7 +69,7 @@ func TestUpgrade(t *testing.T) {
 	kubectl(t, c, "delete", "pods", "--all", "-n", upgradeNamespace, "--timeout=90s")
 	u.checkWorkloads()
 	_, err := c.AwaitSameState(within(t, bound))
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // upgrade is a cluster whose hosts start holt through a symbolic link.
@@ -97,7 +98,7 @@ func startReleased(t *testing.T) *upgrade {
 func releasedBinary(t *testing.T, release string) string {
 	t.Helper()
 	file, err := filepath.Abs("../bin/holt-" + release)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := os.Stat(file); err != nil {
 		end := t.Skipf
 		if os.Getenv("HOLT_TEST_RELEASES") != "" {
@@ -110,21 +111,21 @@ func releasedBinary(t *testing.T, release string) string {
 
 // install chooses the binary for the next start of any host.
 func (u *upgrade) install(binary string) {
-	must(u.t, os.RemoveAll(u.link))
-	must(u.t, os.Symlink(binary, u.link))
+	testkit.Must(u.t, os.RemoveAll(u.link))
+	testkit.Must(u.t, os.Symlink(binary, u.link))
 }
 
 func (u *upgrade) await(what string, probe func(context.Context) error) {
 	u.t.Helper()
-	must(u.t, harness.Await(within(u.t, bound), what, probe))
+	testkit.Must(u.t, harness.Await(within(u.t, bound), what, probe))
 }
 
 // restart restarts a host's process. Writes succeed while it is down, and a server has caught up afterwards.
 func (u *upgrade) restart(host string) {
 	u.t.Helper()
-	must(u.t, u.cluster.Local.Stop(within(u.t, bound), host))
+	testkit.Must(u.t, u.cluster.Local.Stop(within(u.t, bound), host))
 	u.awaitWrites()
-	must(u.t, u.cluster.Local.Start(within(u.t, bound), host))
+	testkit.Must(u.t, u.cluster.Local.Start(within(u.t, bound), host))
 	if server := u.cluster.At(host); server != nil {
 		u.await(host+" serves a linearizable read", func(ctx context.Context) error {
 			return server.Get(ctx, harness.Namespaces, "", upgradeNamespace, &corev1.Namespace{})
@@ -261,7 +262,7 @@ func (u *upgrade) checkWorkloads() []corev1.Pod {
 	t, c := u.t, u.cluster
 	t.Helper()
 	pods, err := c.AwaitPods(within(t, bound), upgradeNamespace, "", upgradePods, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, pod := range pods {
 		if pod.Labels["app"] != "shell" {
 			continue
@@ -275,10 +276,10 @@ func (u *upgrade) checkWorkloads() []corev1.Pod {
 		})
 	}
 	port, err := c.NodePort(within(t, bound), upgradeNamespace, "web")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, agent := range c.Agents() {
 		_, err := harness.AwaitAnswers(within(t, bound), nodeURL(agent, port), 2)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	return pods
 }

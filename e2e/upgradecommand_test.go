@@ -20,6 +20,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestUpgradeCommand takes three machines with server and agent, and a plain node, from release v0.2.0 to this build.
@@ -29,22 +30,22 @@ func TestUpgradeCommand(t *testing.T) {
 	released := programs
 	released.Holt = releasedBinary(t, "v0.2.0")
 	shared, err := os.ReadFile(released.Holt)
-	must(t, err)
+	testkit.Must(t, err)
 	old, err := os.ReadFile(programs.Holt)
-	must(t, err)
+	testkit.Must(t, err)
 	good := slices.Concat(old, []byte("the next release"))
 	// This server passes an unknown flag to its agent, so its machine never becomes ready.
 	broken := bytes.ReplaceAll(old, []byte("--token-file=/dev/stdin"), []byte("--token-fail=/dev/stdin"))
 	goodFile, brokenFile := filepath.Join(t.TempDir(), "holt"), filepath.Join(t.TempDir(), "holt")
-	must(t, os.WriteFile(goodFile, good, 0o600))
-	must(t, os.WriteFile(brokenFile, broken, 0o600))
+	testkit.Must(t, os.WriteFile(goodFile, good, 0o600))
+	testkit.Must(t, os.WriteFile(brokenFile, broken, 0o600))
 
 	c := ownClusterOf(t, released, harness.Size{Servers: 3, Agents: 1, Combined: true})
 	u := &upgrade{t: t, cluster: c}
-	must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
+	testkit.Must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade-command.yaml")
 	pods, err := c.AwaitPods(within(t, bound), upgradeNamespace, "", 10, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	stopWriting := u.startWriting()
 	u.underLoad(programs.Holt, old)
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
@@ -58,8 +59,8 @@ func TestUpgradeCommand(t *testing.T) {
 	checkWritten(t, c, upgradeNamespace, stopWriting())
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
 
-	must(t, c.Local.Kill(within(t, bound), "agent-1"))
-	must(t, c.Local.Start(within(t, bound), "agent-1"))
+	testkit.Must(t, c.Local.Kill(within(t, bound), "agent-1"))
+	testkit.Must(t, c.Local.Start(within(t, bound), "agent-1"))
 	u.command(0, "done: 0 upgraded", "--to", goodFile)
 	if now, err := os.ReadFile(released.Holt); err != nil || !bytes.Equal(now, shared) {
 		t.Errorf("the hosts' shared binary has changed: %v", err)
@@ -89,14 +90,14 @@ func (u *upgrade) openConnections(urls []string) (askAgain func()) {
 	for _, url := range urls {
 		if addr := strings.Trim(strings.TrimPrefix(url, "http:"), "/"); !strings.HasSuffix(addr, ":80") {
 			conn, err := net.DialTimeout("tcp", addr, bound)
-			must(u.t, err)
+			testkit.Must(u.t, err)
 			u.t.Cleanup(func() { _ = conn.Close() })
 			conns = append(conns, conn)
 		}
 	}
 	ask := func() {
 		for _, conn := range conns {
-			must(u.t, conn.SetDeadline(time.Now().Add(bound)))
+			testkit.Must(u.t, conn.SetDeadline(time.Now().Add(bound)))
 			_, writeErr := io.WriteString(conn, "HEAD / HTTP/1.1\r\nHost: web\r\n\r\n")
 			if _, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil {
 				u.t.Errorf("the connection to %s is broken: %v", conn.RemoteAddr(), errors.Join(writeErr, err))
@@ -154,13 +155,13 @@ func (u *upgrade) awaitBinary(binary []byte) {
 func (u *upgrade) awaitPorts() (urls []string) {
 	u.t.Helper()
 	port, err := u.cluster.NodePort(within(u.t, bound), upgradeNamespace, "web")
-	must(u.t, err)
+	testkit.Must(u.t, err)
 	for _, h := range slices.Concat(u.cluster.Servers(), u.cluster.Agents()) {
 		urls = append(urls, nodeURL(h, port), nodeURL(h, 80))
 	}
 	for _, url := range urls {
 		_, err := harness.AwaitAnswers(within(u.t, bound), url, 1)
-		must(u.t, err)
+		testkit.Must(u.t, err)
 	}
 	return urls
 }

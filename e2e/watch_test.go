@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"syscall"
 	"testing"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestWatch follows kubectl get -w while what it shows comes, changes and goes.
@@ -13,15 +15,15 @@ func TestWatch(t *testing.T) {
 	alone(t)
 	c := sharedCluster(t)
 	const namespace = "watch"
-	must(t, c.NewNamespace(within(t, bound), namespace))
+	testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
 	removeNamespace(t, c, namespace)
 
 	ctx := within(t, bound)
 	cmd := exec.CommandContext(ctx, programs.Kubectl, "--kubeconfig", c.Local.Kubeconfig(), "get", "pods", "-n", namespace, "-w",
 		"--output-watch-events")
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testkit.Must(t, err)
+	testkit.Must(t, cmd.Start())
 	lines := make(chan string)
 	go func() {
 		defer close(lines)
@@ -53,7 +55,7 @@ func TestWatch(t *testing.T) {
 	expect(`^MODIFIED +one +1/1 +Terminating `)
 	expect(`^DELETED +one `)
 
-	must(t, cmd.Process.Signal(syscall.SIGTERM))
+	testkit.Must(t, cmd.Process.Signal(syscall.SIGTERM))
 	for range lines { // what is left of its output, to its end
 	}
 	_ = cmd.Wait() // it was ended by a signal

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // caller is an HTTPS client that believes the cluster's CA and has the certificate that a test gives it, or none.
@@ -33,13 +34,13 @@ func caller(t *testing.T, c *harness.Cluster, certificates ...tls.Certificate) *
 func call(t *testing.T, client *http.Client, method, url, body string) (int, metav1.Status) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
-	must(t, err)
+	testkit.Must(t, err)
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := client.Do(req)
-	must(t, err)
+	testkit.Must(t, err)
 	defer func() { _ = resp.Body.Close() }()
 	data, err := io.ReadAll(resp.Body)
-	must(t, err)
+	testkit.Must(t, err)
 	var status metav1.Status
 	if resp.StatusCode >= http.StatusBadRequest {
 		if err := json.Unmarshal(data, &status); err != nil || status.Kind != "Status" {
@@ -65,9 +66,9 @@ func TestWithoutACertificate(t *testing.T) {
 		"/api/v1/namespaces": http.MethodPost, "/holt/v1/status": http.MethodGet, "/holt/v1/members": http.MethodPost,
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), method, url+path, strings.NewReader("{}"))
-		must(t, err)
+		testkit.Must(t, err)
 		resp, err := anonymous.Do(req)
-		must(t, err)
+		testkit.Must(t, err)
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusUnauthorized && resp.StatusCode != http.StatusForbidden {
 			t.Errorf("%s %s answers %s to anybody", method, path, resp.Status)
@@ -76,13 +77,13 @@ func TestWithoutACertificate(t *testing.T) {
 
 	// A certificate of another CA gives no identity, whatever it says.
 	authority, err := pki.NewAuthority(time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	pair, err := authority.Issue(pki.Subject{User: "admin", Groups: []string{"system:masters"}}, time.Now())
-	must(t, err)
+	testkit.Must(t, err)
 	cert, err := tls.X509KeyPair(pair.CertPEM, pair.KeyPEM)
-	must(t, err)
+	testkit.Must(t, err)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"/api/v1/nodes", nil)
-	must(t, err)
+	testkit.Must(t, err)
 	resp, err := caller(t, c, cert).Do(req)
 	if err == nil {
 		_ = resp.Body.Close()
@@ -98,7 +99,7 @@ func TestMalformedRequests(t *testing.T) {
 	c := sharedCluster(t)
 	id := c.Identity()
 	cert, err := tls.X509KeyPair(id.CertPEM, id.KeyPEM)
-	must(t, err)
+	testkit.Must(t, err)
 	admin := caller(t, c, cert)
 	url := harness.URL(c.Servers()[0])
 	const maps = "/api/v1/namespaces/default/configmaps"

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 const externalService = `---
@@ -23,12 +24,12 @@ func TestWireGuardAndExternalIPs(t *testing.T) {
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2, IPFamily: localcluster.DualStack,
 		AgentFlags: map[string]string{"wireguard": "true", "allowed-external-ips": "203.0.113.0/24"}})
 	n := networkNode{c, c.Agents()[0]}
-	must(t, c.NewNamespace(within(t, bound), "net"))
+	testkit.Must(t, c.NewNamespace(within(t, bound), "net"))
 	n.apply(t, familyPods+externalService, n.host.Name, c.Agents()[1].Name)
 	client, err := c.AwaitPods(within(t, bound), "net", "app=client", 1, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	web, err := c.AwaitPods(within(t, bound), "net", "app=web", 1, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	for i, addr := range web[0].Status.PodIPs {
 		n.awaitWget(t, "http://"+net.JoinHostPort(addr.IP, "8080"), client[0].Status.PodIPs[i].IP)
 		if route := n.shell(t, "ip route get "+addr.IP); !strings.Contains(route, "dev wg-holt") {
@@ -36,7 +37,7 @@ func TestWireGuardAndExternalIPs(t *testing.T) {
 		}
 	}
 	var rules string
-	must(t, harness.Await(within(t, bound), "the node serves the allowed address", func(context.Context) error {
+	testkit.Must(t, harness.Await(within(t, bound), "the node serves the allowed address", func(context.Context) error {
 		if rules = n.shell(t, "nft list table inet holt"); !strings.Contains(rules, "203.0.113.7") {
 			return errors.New(rules)
 		}

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // TestLossOfAWorker takes the power of a node: its pods are replaced on the other and serve there.
@@ -18,23 +19,23 @@ func TestLossOfAWorker(t *testing.T) {
 	const namespace, selector, replicas = "worker", "app=whoami", 4
 	port := whoamiIn(t, c, namespace, replicas)
 	before, err := c.AwaitPods(within(t, bound), namespace, selector, replicas, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	victim, survivor := c.Agents()[0], c.Agents()[1]
 	on := podsOn(before, victim.Name)
 	if len(on) == 0 || len(on) == replicas {
 		t.Fatalf("the pods are not spread: %v", harness.Describe(before))
 	}
 
-	must(t, c.Local.Kill(within(t, bound), victim.Name))
+	testkit.Must(t, c.Local.Kill(within(t, bound), victim.Name))
 	lost := time.Now()
-	must(t, c.AwaitNode(within(t, bound), victim.Name, false))
+	testkit.Must(t, c.AwaitNode(within(t, bound), victim.Name, false))
 	t.Logf("%s is not Ready after %s", victim.Name, time.Since(lost).Round(time.Millisecond))
 	_, err = c.AwaitPods(within(t, bound), namespace, selector, replicas, func(p *corev1.Pod) bool {
 		return p.Spec.NodeName == survivor.Name
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = harness.AwaitAnswers(within(t, bound), nodeURL(survivor, port), replicas)
-	must(t, err)
+	testkit.Must(t, err)
 	took := time.Since(lost)
 	t.Logf("its pods are replaced and serve on %s after %s", survivor.Name, took.Round(time.Millisecond))
 	if took > replacementBound {
@@ -48,9 +49,9 @@ func TestLossOfAWorker(t *testing.T) {
 	}
 
 	// Back again it is Ready, what it ran is gone, and it takes new work.
-	must(t, c.Local.Start(within(t, bound), victim.Name))
-	must(t, c.AwaitNode(within(t, bound), victim.Name, true))
-	must(t, harness.Await(within(t, bound), "the old pods have gone", func(ctx context.Context) error {
+	testkit.Must(t, c.Local.Start(within(t, bound), victim.Name))
+	testkit.Must(t, c.AwaitNode(within(t, bound), victim.Name, true))
+	testkit.Must(t, harness.Await(within(t, bound), "the old pods have gone", func(ctx context.Context) error {
 		list, err := harness.List[corev1.PodList](ctx, c.API, harness.PodsKind, namespace, selector)
 		if err != nil {
 			return err
@@ -63,12 +64,12 @@ func TestLossOfAWorker(t *testing.T) {
 	kubectl(t, c, "scale", "-n", namespace, "deployment/whoami", "--replicas=8")
 	kubectl(t, c, "rollout", "status", "-n", namespace, "deployment/whoami", "--timeout=60s")
 	after, err := c.Pods(t.Context(), namespace, selector)
-	must(t, err)
+	testkit.Must(t, err)
 	if len(podsOn(after, victim.Name)) == 0 {
 		t.Errorf("no new pod is on %s: %v", victim.Name, harness.Describe(after))
 	}
 	_, err = harness.AwaitAnswers(within(t, bound), nodeURL(victim, port), 8)
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 func podsOn(pods []corev1.Pod, node string) []corev1.Pod {

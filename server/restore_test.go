@@ -27,21 +27,14 @@ import (
 	"github.com/holt-project/holt/server/overview"
 )
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // saved returns a backup of the cluster, and its header.
 func saved(t *testing.T, cl *client.Client) ([]byte, backup.Header) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "f")
 	h, err := backup.NewClient(cl).Save(t.Context(), path, false, false)
-	check(t, err)
+	testkit.Must(t, err)
 	file, err := os.ReadFile(path)
-	check(t, err)
+	testkit.Must(t, err)
 	return file, h
 }
 
@@ -52,9 +45,9 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 	second := joining(t, first, "s2")
 	stopSecond := run(t, second)
 	cl, ctx := api(t, first), t.Context()
-	check(t, cl.Create(ctx, configMaps, note("kept")))
+	testkit.Must(t, cl.Create(ctx, configMaps, note("kept")))
 	file, _ := saved(t, cl)
-	check(t, cl.Create(ctx, configMaps, note("later")))
+	testkit.Must(t, cl.Create(ctx, configMaps, note("later")))
 	newest := rotate(t, cl)
 	settled(t, cl, 2, newest)
 	keys, lastSeen := ringOf(t, first), statusOf(t, first).Revision
@@ -79,16 +72,16 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 
 	// As after a crash just before the last step.
 	_, err := server.Restore(ctx, next, bytes.NewReader(file), keys)
-	check(t, errors.Join(err, os.Rename(next.DataDir+"/raft", next.DataDir+"/raft.new")))
+	testkit.Must(t, errors.Join(err, os.Rename(next.DataDir+"/raft", next.DataDir+"/raft.new")))
 	if err := server.Run(ctx, next); !strings.Contains(fmt.Sprint(err), "run holt server restore again") {
 		t.Fatalf("a start after an interrupted restore: %v", err)
 	}
 	_, err = server.Restore(ctx, next, bytes.NewReader(file), keys)
-	check(t, err)
+	testkit.Must(t, err)
 	run(t, next)
 
 	cl = api(t, first) // the old kubeconfig
-	check(t, cl.Get(ctx, configMaps, "default", "kept", &corev1.ConfigMap{}))
+	testkit.Must(t, cl.Get(ctx, configMaps, "default", "kept", &corev1.ConfigMap{}))
 	if err := cl.Get(ctx, configMaps, "default", "later", &corev1.ConfigMap{}); !apierrors.IsNotFound(err) {
 		t.Errorf("an object that the backup lacks: %v", err)
 	}
@@ -101,7 +94,7 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 	endsWith(t, start(t, second), "the cluster was recovered from another server")
 	third := joining(t, first, "s3") // with the old token
 	run(t, third)
-	check(t, api(t, third).Create(ctx, configMaps, note("later")))
+	testkit.Must(t, api(t, third).Create(ctx, configMaps, note("later")))
 	sameState(t, []server.Config{next, third})
 }
 
@@ -114,10 +107,10 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 		cm := note(fmt.Sprint("large-", i))
 		cm.BinaryData = map[string][]byte{"b": make([]byte, 1_000_000)}
 		_, _ = rand.Read(cm.BinaryData["b"]) // never fails
-		check(t, cl.Create(t.Context(), configMaps, cm))
+		testkit.Must(t, cl.Create(t.Context(), configMaps, cm))
 	}
 	file, _ := saved(t, cl)
-	check(t, cl.Create(t.Context(), configMaps, note("later")))
+	testkit.Must(t, cl.Create(t.Context(), configMaps, note("later")))
 	send := func(ctx context.Context, body func() (io.ReadCloser, error)) error {
 		return cl.Do(ctx, client.Request{Method: http.MethodPost, Path: backup.PathRestore, Body: body}, nil)
 	}
@@ -148,7 +141,7 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- send(ctx, func() (io.ReadCloser, error) { return r, nil }) }()
 		_, err := w.Write(file[:len(file)-1000])
-		check(t, err)
+		testkit.Must(t, err)
 		eventually(t, staged)
 		interrupt(cancel)
 		w.CloseWithError(context.Canceled)
@@ -156,7 +149,7 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 			t.Fatal("an incomplete restore has succeeded")
 		}
 		eventually(t, func() bool { return !staged() })
-		check(t, cl.Get(t.Context(), configMaps, "default", "later", &corev1.ConfigMap{}))
+		testkit.Must(t, cl.Get(t.Context(), configMaps, "default", "later", &corev1.ConfigMap{}))
 	}
 }
 
@@ -171,13 +164,13 @@ func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
 		want := func(when string, warning bool) {
 			t.Helper()
 			report, err := cl.Fetch(t.Context(), overview.Path)
-			if check(t, err); bytes.Contains(report, []byte("never been exported")) != warning ||
+			if testkit.Must(t, err); bytes.Contains(report, []byte("never been exported")) != warning ||
 				bytes.Contains(report, []byte("keyring.json")) { // the advice must not overwrite a key ring
 				t.Errorf("S3 %q, %s: %s", c.SnapshotS3, when, report)
 			}
 		}
 		mark := func(m keyring.Marks) {
-			check(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathMarks, Query: m.Query()}, nil))
+			testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathMarks, Query: m.Query()}, nil))
 		}
 		for _, key := range []func() string{ringOf(t, c).Primary, func() string { return rotate(t, cl) }} {
 			ids := []string{key()}

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -22,7 +23,7 @@ import (
 func encrypt(t *testing.T, n *node) network.Peer {
 	t.Helper()
 	key, err := wireguard.LoadKey(filepath.Join(n.cfg.StateDir, "key"))
-	must(t, err)
+	testkit.Must(t, err)
 	n.cfg.WireGuardKey = key
 	p := n.peer()
 	p.WireGuard = wireguard.Identity{PublicKey: key.PublicKey(), Endpoint: netip.AddrPortFrom(p.NodeIPs[0], ports.WireGuard)}.String()
@@ -74,7 +75,7 @@ func TestWireGuardCarriesPodsThroughNAT(t *testing.T) {
 				if n.net == nil {
 					n.setup(t)
 				}
-				must(t, n.net.SetPeers(peers))
+				testkit.Must(t, n.net.SetPeers(peers))
 			}
 			t.Log(public.Shell(t, "ip -d link show "+wireguard.Link))
 			client, clientAddr := public.pod(t, "client")
@@ -90,7 +91,7 @@ func TestWireGuardCarriesPodsThroughNAT(t *testing.T) {
 				t.Errorf("the routes went with the agent:\n%s", routes)
 			}
 			hidden.setup(t)
-			must(t, hidden.net.SetPeers(peers))
+			testkit.Must(t, hidden.net.SetPeers(peers))
 			awaitAnswer(t, client, to, clientAddr)
 
 			hidden.Shell(t, "ip link del "+wireguard.Link)
@@ -113,7 +114,7 @@ func TestWireGuardRenewsSessionsAfterARestart(t *testing.T) {
 	restart := func(n *node) {
 		n.net.Close()
 		n.setup(t)
-		must(t, n.net.SetPeers(peers))
+		testkit.Must(t, n.net.SetPeers(peers))
 	}
 	restart(a)
 	restart(b)
@@ -140,9 +141,9 @@ func wantBulk(t *testing.T, client, server *nstest.NS, addr string) {
 		}
 	}()
 	c, err := client.Dial(t.Context(), "tcp", addr)
-	must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
-	must(t, c.SetDeadline(time.Now().Add(time.Minute)))
+	testkit.Must(t, c.SetDeadline(time.Now().Add(time.Minute)))
 	if got, err := io.ReadAll(c); !bytes.Equal(got, sent) {
 		t.Errorf("got %d of %d bytes: %v", len(got), len(sent), err)
 	}
@@ -159,7 +160,7 @@ func TestWireGuardWithOtherPeers(t *testing.T) {
 	peer := network.Peer{Node: "peer", NodeIPs: addrs("192.0.2.9"), PodCIDRs: prefixes("10.42.9.0/24")}
 	for annotation, want := range map[string]string{"garbage": wireguard.Annotation, self.WireGuard: "has the WireGuard key of"} {
 		peer.WireGuard = ""
-		must(t, n.net.SetPeers([]network.Peer{peer}))
+		testkit.Must(t, n.net.SetPeers([]network.Peer{peer}))
 		if routes := n.Shell(t, "ip route"); !strings.Contains(routes, "10.42.9.0/24 via 192.0.2.9") || len(warnings) != 1 {
 			t.Errorf("a peer without WireGuard: warnings %q, routes:\n%s", warnings, routes)
 		}

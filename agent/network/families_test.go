@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/linux/rawip"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -60,7 +61,7 @@ func (fs families) peers(t *testing.T, overlay network.Overlay) (a, b *node) {
 	a, b = fs.pair(t, overlay)
 	for _, n := range []*node{a, b} {
 		n.setup(t)
-		must(t, n.net.SetPeers([]network.Peer{a.peer(), b.peer()}))
+		testkit.Must(t, n.net.SetPeers([]network.Peer{a.peer(), b.peer()}))
 	}
 	return a, b
 }
@@ -87,14 +88,14 @@ func TestEachFamilyOnEachPath(t *testing.T) {
 					serveAddress(t, b.NS, at(b.cfg.NodeIPs[i], 80))
 					wantAnswer(t, client, at(b.cfg.NodeIPs[i], 80), a.cfg.NodeIPs[i].String())
 					_, err := ask(t, a.NS, at(serverAddrs[i], 80))
-					must(t, err)
+					testkit.Must(t, err)
 				}
 				a.net.Close()
 				a.setup(t)
 				if again, err := a.net.Attach(t.Context(), "client", client.Path()); err != nil || !slices.Equal(again, clientAddrs) {
 					t.Errorf("after a restart: got %v, %v; want %v", again, err, clientAddrs)
 				}
-				must(t, a.net.Teardown())
+				testkit.Must(t, a.net.Teardown())
 				if left := a.Shell(t, "ip -6 route show table all proto 72; ip -6 rule show table 7200"); left != "" {
 					t.Errorf("after Teardown:\n%s", left)
 				}
@@ -123,7 +124,7 @@ func TestProbeJudgesEachFamily(t *testing.T) {
 	a.Shell(t, "nft delete table netdev cloud; ip link del vx-holt")
 	a.net.Close()
 	a.setup(t)
-	must(t, a.net.SetPeers([]network.Peer{b.peer()}))
+	testkit.Must(t, a.net.SetPeers([]network.Peer{b.peer()}))
 	a.run(t)
 	await(t, "a test passes", func() bool { return b.log.count("leaving the overlay") > 0 })
 }
@@ -152,14 +153,14 @@ func TestIPv6IsRestored(t *testing.T) {
 func advertise(t *testing.T, from *nstest.NS, link string) {
 	t.Helper()
 	device, err := from.Links().LinkByName(link)
-	must(t, err)
-	must(t, from.Do(func() error {
+	testkit.Must(t, err)
+	testkit.Must(t, from.Do(func() error {
 		conn, err := net.ListenIP("ip6:58", nil)
-		must(t, err)
+		testkit.Must(t, err)
 		defer conn.Close()
 		raw, err := conn.SyscallConn()
-		must(t, err)
-		must(t, rawip.SetOptions(raw, rawip.Option{Level: unix.SOL_IPV6, Name: unix.IPV6_MULTICAST_HOPS, Value: 255},
+		testkit.Must(t, err)
+		testkit.Must(t, rawip.SetOptions(raw, rawip.Option{Level: unix.SOL_IPV6, Name: unix.IPV6_MULTICAST_HOPS, Value: 255},
 			rawip.Option{Level: unix.SOL_IPV6, Name: unix.IPV6_FREEBIND, Value: 1}))
 		source := unix.PktInfo6(&unix.Inet6Pktinfo{Addr: netip.MustParseAddr("fe80::99").As16(), Ifindex: uint32(device.Attrs().Index)})
 		_, _, err = conn.WriteMsgIP([]byte{134, 6: 0x10, 15: 0}, source, &net.IPAddr{IP: net.IPv6linklocalallnodes})
@@ -195,7 +196,7 @@ func TestForgedIPv6SourceIsDropped(t *testing.T) {
 			pod.Address(t, "lo", netip.PrefixFrom(source, 128))
 		}
 		_, err := pod.ListenPacket(t, at(source, 4000)).WriteTo([]byte{1}, server.LocalAddr())
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	_ = server.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, from, err := server.ReadFrom(make([]byte, 1)); err != nil || from.String() != at(own, 4000) {
@@ -218,12 +219,12 @@ func TestMachineWithoutIPv6(t *testing.T) {
 
 	n.cfg = newNode(t, 1, "192.0.2.1").cfg
 	n.setup(t)
-	must(t, n.net.SetPeers([]network.Peer{peer.peer()}))
+	testkit.Must(t, n.net.SetPeers([]network.Peer{peer.peer()}))
 	n.run(t)
 	pod := nstest.New(t)
 	pod.Shell(t, disable)
 	ips, err := n.net.Attach(t.Context(), "one", pod.Path())
-	must(t, err)
+	testkit.Must(t, err)
 	serveAddress(t, pod, ":80")
 	wantAnswer(t, n.NS, at(ips[0], 80), "192.0.2.1")
 }

@@ -3,6 +3,8 @@ package network_test
 import (
 	"net/netip"
 	"testing"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestTheEarlierTableServesUntilTakeOver(t *testing.T) {
@@ -11,8 +13,8 @@ func TestTheEarlierTableServesUntilTakeOver(t *testing.T) {
 		further, listener := prefixes(n.fs.of("10.44.0.0/16", "fd00:44::/112")...), netip.MustParseAddrPort(n.listener.Addr().String())
 		kept, deleted := netip.AddrPortFrom(further[0].Addr().Next(), 80), netip.AddrPortFrom(n.cfg.NodeIPs[0], 30000)
 		serveKept := func() {
-			must(t, n.net.SetListeners(listener, listener))
-			must(t, n.net.SetServiceRanges(further, nil))
+			testkit.Must(t, n.net.SetListeners(listener, listener))
+			testkit.Must(t, n.net.SetServiceRanges(further, nil))
 			n.intercept(t, kept)
 		}
 		serveKept()
@@ -23,7 +25,7 @@ func TestTheEarlierTableServesUntilTakeOver(t *testing.T) {
 		n.wantServed(t, kept)
 		serveKept()
 		n.wantServed(t, deleted)
-		must(t, n.net.TakeOver())
+		testkit.Must(t, n.net.TakeOver())
 		n.wantServed(t, kept)
 		n.wantRefused(t, deleted)
 

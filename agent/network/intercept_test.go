@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/linux/rawip"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -47,7 +48,7 @@ func forEachFamily(t *testing.T, test func(*testing.T, intercepting)) {
 			}}
 			config.SetMultipathTCP(false)
 			address := n.destination("127.0.0.72:4000", "[::1]:4000")
-			must(t, a.Do(func() (err error) { n.listener, err = config.Listen(t.Context(), "tcp", address.String()); return err }))
+			testkit.Must(t, a.Do(func() (err error) { n.listener, err = config.Listen(t.Context(), "tcp", address.String()); return err }))
 			t.Cleanup(func() { _ = n.listener.Close() })
 			go func() {
 				for c, err := n.listener.Accept(); err == nil; c, err = n.listener.Accept() {
@@ -55,7 +56,7 @@ func forEachFamily(t *testing.T, test func(*testing.T, intercepting)) {
 					_ = c.Close()
 				}
 			}()
-			must(t, a.net.SetListeners(address, address))
+			testkit.Must(t, a.net.SetListeners(address, address))
 			test(t, n)
 		})
 	}
@@ -67,21 +68,21 @@ func (n intercepting) destination(ipv4, ipv6 string) netip.AddrPort {
 
 func (n intercepting) intercept(t *testing.T, to netip.AddrPort) {
 	t.Helper()
-	must(t, n.net.Intercept(unix.IPPROTO_TCP, []netip.AddrPort{to}, nil))
+	testkit.Must(t, n.net.Intercept(unix.IPPROTO_TCP, []netip.AddrPort{to}, nil))
 }
 
 func (n intercepting) expose(t *testing.T, to netip.AddrPort, sources ...string) {
 	t.Helper()
-	must(t, n.net.Expose(unix.IPPROTO_TCP, map[netip.AddrPort][]netip.Prefix{to: prefixes(sources...)}, nil))
+	testkit.Must(t, n.net.Expose(unix.IPPROTO_TCP, map[netip.AddrPort][]netip.Prefix{to: prefixes(sources...)}, nil))
 }
 
 // stopListening takes effect at once. After Close, another test's child would keep the socket listening until its exec.
 func (n intercepting) stopListening(t *testing.T) {
 	t.Helper()
 	raw, err := n.listener.(*net.TCPListener).SyscallConn()
-	must(t, err)
-	must(t, raw.Control(func(fd uintptr) { err = unix.Shutdown(int(fd), unix.SHUT_RD) }))
-	must(t, err)
+	testkit.Must(t, err)
+	testkit.Must(t, raw.Control(func(fd uintptr) { err = unix.Shutdown(int(fd), unix.SHUT_RD) }))
+	testkit.Must(t, err)
 }
 
 // wantServed expects an answer for all clients but the named ones, which must meet silence.
@@ -128,15 +129,15 @@ func TestAddressThatTheNodeLacks(t *testing.T) {
 		n.wantRefused(t, to)
 		n.intercept(t, to)
 		n.wantServed(t, to)
-		must(t, n.net.Reserve([]netip.Addr{to.Addr()}, nil))
+		testkit.Must(t, n.net.Reserve([]netip.Addr{to.Addr()}, nil))
 		n.wantServed(t, to)
 		n.wantRefused(t, netip.AddrPortFrom(to.Addr(), 81))
 		n.stopListening(t)
 		n.wantRefused(t, to)
 
 		// Intercepted but not exposed, as a foreign hostIP is, the address belongs to the machine that has it.
-		must(t, n.net.Reserve(nil, []netip.Addr{to.Addr()}))
-		must(t, n.net.Expose(unix.IPPROTO_TCP, nil, []netip.AddrPort{to}))
+		testkit.Must(t, n.net.Reserve(nil, []netip.Addr{to.Addr()}))
+		testkit.Must(t, n.net.Expose(unix.IPPROTO_TCP, nil, []netip.AddrPort{to}))
 		n.clients["outside"].Address(t, "lo", netip.PrefixFrom(to.Addr(), to.Addr().BitLen()))
 		serveAddress(t, n.clients["outside"], to.String())
 		wantAnswer(t, n.clients["pod"], to.String(), n.cfg.NodeIPs.String())
@@ -188,7 +189,7 @@ func TestLocalDestinations(t *testing.T) {
 			n.intercept(t, to)
 			n.wantServed(t, to)
 		}
-		must(t, n.net.SetServiceRanges(nil, nil))
+		testkit.Must(t, n.net.SetServiceRanges(nil, nil))
 		if after := n.Shell(t, "ip route show table all proto 72"); after != before {
 			t.Errorf("before:\n%s\nafter the ranges are gone:\n%s", before, after)
 		}
@@ -224,9 +225,9 @@ func TestOwnTransactionsCauseNoComparison(t *testing.T) {
 		return true, write()
 	})
 	n.run(t)
-	must(t, write())
-	must(t, write()) // has no effect
-	must(t, n.net.Intercept(unix.IPPROTO_TCP, []netip.AddrPort{netip.MustParseAddrPort("10.43.0.1:443")}, nil))
+	testkit.Must(t, write())
+	testkit.Must(t, write()) // has no effect
+	testkit.Must(t, n.net.Intercept(unix.IPPROTO_TCP, []netip.AddrPort{netip.MustParseAddrPort("10.43.0.1:443")}, nil))
 	passRun(t, n)
 	if got := comparisons.Load(); got != 0 {
 		t.Errorf("%d comparisons", got)

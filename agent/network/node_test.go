@@ -99,13 +99,6 @@ func (l *lines) count(text string) int {
 	return strings.Count(l.text.String(), text)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for tick, deadline := time.Tick(50*time.Millisecond), time.Now().Add(time.Minute); !holds(); <-tick {

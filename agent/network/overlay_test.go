@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func usesOverlay(t *testing.T, n *node) bool {
@@ -26,7 +27,7 @@ func TestProbeFindsANetworkThatDropsPodAddresses(t *testing.T) {
 			for _, n := range []*node{a, b} {
 				n.Shell(t, `nft 'add table netdev cloud; add chain netdev cloud check { type filter hook ingress device up0 priority 0; }'
 					nft add rule netdev cloud check ip `+checked+` != 192.0.2.0/24 drop`)
-				must(t, n.net.SetPeers(peers))
+				testkit.Must(t, n.net.SetPeers(peers))
 			}
 			stop := a.run(t)
 			b.run(t)
@@ -36,7 +37,7 @@ func TestProbeFindsANetworkThatDropsPodAddresses(t *testing.T) {
 			restart := func() {
 				a.net.Close()
 				a.setup(t)
-				must(t, a.net.SetPeers(peers))
+				testkit.Must(t, a.net.SetPeers(peers))
 			}
 			stop()
 			restart()
@@ -69,7 +70,7 @@ func TestSettingsOfBothNodesDecide(t *testing.T) {
 		n.setup(t)
 		for setting, want := range peers {
 			peer := network.Peer{Node: "peer", NodeIPs: addrs("192.0.2.9"), PodCIDRs: prefixes("10.42.9.0/24"), Overlay: setting}
-			must(t, n.net.SetPeers([]network.Peer{peer}))
+			testkit.Must(t, n.net.SetPeers([]network.Peer{peer}))
 			if got := usesOverlay(t, n); got != want {
 				t.Errorf("%q with %q on one network: overlay is %t", own, setting, got)
 			}
@@ -86,7 +87,7 @@ func TestPeerBehindAnIPv6NextHop(t *testing.T) {
 	n := oneNode(t)
 	n.Shell(t, "sysctl -qw net.ipv6.conf.up0.disable_ipv6=0; ip route add 198.51.100.0/24 via inet6 fe80::9 dev up0")
 	n.setup(t)
-	must(t, n.net.SetPeers([]network.Peer{{Node: "peer", NodeIPs: addrs("198.51.100.9"), PodCIDRs: prefixes("10.42.9.0/24")}}))
+	testkit.Must(t, n.net.SetPeers([]network.Peer{{Node: "peer", NodeIPs: addrs("198.51.100.9"), PodCIDRs: prefixes("10.42.9.0/24")}}))
 	if !usesOverlay(t, n) {
 		t.Error("the node does not use the overlay")
 	}

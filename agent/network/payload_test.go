@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -35,7 +36,7 @@ func TestLargePayloadsCrossTheOverlay(t *testing.T) {
 				Node: a.cfg.Node, NodeIPs: a.cfg.NodeIPs, PodCIDRs: a.cfg.PodCIDRs, ClusterCIDRs: a.cfg.ClusterCIDRs,
 				ServiceRanges: a.net.ServiceRanges, Interceptor: a.net, Enter: a.Do,
 			}, slog.New(slog.NewTextHandler(t.Output(), nil)))
-			must(t, err)
+			testkit.Must(t, err)
 			defer p.Close()
 			for i, backend := range backends {
 				serveEcho(t, server, at(backend, echoPort))
@@ -88,7 +89,7 @@ func serveEcho(t *testing.T, ns *nstest.NS, addr string) {
 func wantEchoes(t *testing.T, from *nstest.NS, protocol string, to netip.Addr) {
 	t.Helper()
 	c, err := from.Dial(t.Context(), protocol, at(to, echoPort))
-	must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
 	for _, size := range []int{9000, 65000} {

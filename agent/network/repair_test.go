@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // dump returns all that Run restores, as sorted lines. A listing may fail while its subject is missing.
@@ -28,13 +29,13 @@ func TestWhatOthersRemoveIsRestored(t *testing.T) {
 	n.setup(t)
 	pod, addr := n.pod(t, "one")
 	serveAddress(t, pod, ":8080")
-	must(t, n.net.SetPeers([]network.Peer{
+	testkit.Must(t, n.net.SetPeers([]network.Peer{
 		{Node: "direct", NodeIPs: addrs("192.0.2.9"), PodCIDRs: prefixes("10.42.9.0/24")},
 		{Node: "overlaid", NodeIPs: addrs("192.0.2.8"), PodCIDRs: prefixes("10.42.8.0/24"), Overlay: network.OverlayAlways},
 	}))
 	listener := netip.MustParseAddrPort("127.0.0.72:4000")
-	must(t, n.net.SetListeners(listener, listener))
-	must(t, n.net.Intercept(unix.IPPROTO_TCP, []netip.AddrPort{netip.MustParseAddrPort("10.43.0.1:443")}, nil))
+	testkit.Must(t, n.net.SetListeners(listener, listener))
+	testkit.Must(t, n.net.Intercept(unix.IPPROTO_TCP, []netip.AddrPort{netip.MustParseAddrPort("10.43.0.1:443")}, nil))
 	want := dump(t, n)
 	stop := n.run(t)
 	restored := func(fault string) {
@@ -75,8 +76,8 @@ func TestSavedRulesetLoads(t *testing.T) {
 	n := oneNode(t)
 	n.setup(t)
 	listener := netip.MustParseAddrPort("127.0.0.72:4000")
-	must(t, n.net.SetListeners(listener, listener))
-	must(t, n.net.Intercept(unix.IPPROTO_UDP, []netip.AddrPort{netip.MustParseAddrPort("10.43.0.10:53")}, nil))
+	testkit.Must(t, n.net.SetListeners(listener, listener))
+	testkit.Must(t, n.net.Intercept(unix.IPPROTO_UDP, []netip.AddrPort{netip.MustParseAddrPort("10.43.0.10:53")}, nil))
 	out := n.Shell(t, `saved=$(nft list ruleset); nft flush ruleset; echo "$saved" | nft -f -; nft list ruleset`)
 	if !strings.Contains(out, "10.43.0.10 . udp . 53") {
 		t.Errorf("the loaded ruleset lacks the element:\n%s", out)
@@ -91,14 +92,14 @@ func TestLargeSetIsRestored(t *testing.T) {
 	for i := range 12000 { // more than a netlink attribute and the default socket buffer hold
 		all = append(all, netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 43, byte(i >> 8), byte(i)}), 80))
 	}
-	must(t, n.net.Intercept(unix.IPPROTO_TCP, all, nil))
+	testkit.Must(t, n.net.Intercept(unix.IPPROTO_TCP, all, nil))
 	n.Shell(t, "nft flush ruleset")
 	if n.net.Intercept(unix.IPPROTO_TCP, nil, all[:1]) == nil {
 		t.Error("a change of a missing table succeeded")
 	}
 	n.run(t)
 	await(t, "the table is restored", func() bool { return n.log.count("nftables table") > 0 })
-	must(t, n.net.Intercept(unix.IPPROTO_TCP, nil, all[:len(all)-3])) // fails if an element is missing
+	testkit.Must(t, n.net.Intercept(unix.IPPROTO_TCP, nil, all[:len(all)-3])) // fails if an element is missing
 	await(t, "three elements are left", func() bool { return strings.Count(n.Shell(t, "nft list set inet holt proxied"), "tcp . 80") == 3 })
 }
 
@@ -171,7 +172,7 @@ func TestFirewallThatStartsLater(t *testing.T) {
 	if got := events.count("FirewallBlocksPods"); got != 1 {
 		t.Errorf("%d events, want 1", got)
 	}
-	must(t, n.net.Teardown())
+	testkit.Must(t, n.net.Teardown())
 	if rules := n.Shell(t, "iptables-nft -S"); strings.Contains(rules, "holt") {
 		t.Errorf("after Teardown:\n%s", rules)
 	}

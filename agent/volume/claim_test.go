@@ -33,23 +33,16 @@ func claimSource(name string) corev1.VolumeSource {
 	return corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name}}
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestAClaimIsMounted(t *testing.T) {
 	f := newFixture(t, claimSource("c"))
 	if _, err := f.set.Make(t.Context(), f.pod, nil); err == nil {
 		t.Fatal("a claim without a volume was mounted")
 	}
 	data := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(data, "kept"), []byte("before"), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(data, "kept"), []byte("before"), 0o600))
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(data)}
 	made, err := f.set.Make(t.Context(), f.pod, nil)
-	check(t, err)
+	testkit.Must(t, err)
 	if text, err := os.ReadFile(filepath.Join(made.Places["v0"], "kept")); err != nil || string(text) != "before" {
 		t.Errorf("read %q, %v", text, err)
 	}
@@ -68,21 +61,21 @@ func TestAVolumeIsNeverAPeerOfItsSource(t *testing.T) {
 	testkit.RequireRoot(t)
 	shared := func() string {
 		dir := t.TempDir()
-		check(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"))
-		t.Cleanup(func() { check(t, unix.Unmount(dir, unix.MNT_DETACH)) })
-		check(t, unix.Mount("", dir, "", unix.MS_SHARED, ""))
+		testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"))
+		t.Cleanup(func() { testkit.Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+		testkit.Must(t, unix.Mount("", dir, "", unix.MS_SHARED, ""))
 		return dir
 	}
 	f, data, elsewhere := newFixture(t, claimSource("c")), shared(), t.TempDir()
 	f.dir = shared()
 	f.restart()
-	check(t, unix.Mount(f.dir, elsewhere, "", unix.MS_BIND, ""))
-	t.Cleanup(func() { check(t, unix.Unmount(elsewhere, unix.MNT_DETACH)) })
+	testkit.Must(t, unix.Mount(f.dir, elsewhere, "", unix.MS_BIND, ""))
+	t.Cleanup(func() { testkit.Must(t, unix.Unmount(elsewhere, unix.MNT_DETACH)) })
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(data)}
 	made := f.make()
 	for _, place := range []string{made.Places["v0"], filepath.Join(elsewhere, "v0")} {
 		mounts, err := mountinfo.GetMounts(mountinfo.SingleEntryFilter(place))
-		check(t, err)
+		testkit.Must(t, err)
 		if len(mounts) != 1 {
 			t.Fatalf("%d mounts at %s", len(mounts), place)
 		}
@@ -114,17 +107,17 @@ func TestWhatOfAClaimCannotBeMounted(t *testing.T) {
 func TestTheGroupGetsTheVolume(t *testing.T) {
 	f := newFixture(t, claimSource("c"))
 	data, outside := t.TempDir(), t.TempDir()
-	check(t, os.Mkdir(filepath.Join(data, "sub"), 0o700))
-	check(t, os.WriteFile(filepath.Join(data, "sub", "file"), nil, 0o600))
-	check(t, os.Symlink(outside, filepath.Join(data, "link")))
+	testkit.Must(t, os.Mkdir(filepath.Join(data, "sub"), 0o700))
+	testkit.Must(t, os.WriteFile(filepath.Join(data, "sub", "file"), nil, 0o600))
+	testkit.Must(t, os.Symlink(outside, filepath.Join(data, "link")))
 	group, policy := int64(4321), corev1.FSGroupChangeOnRootMismatch
 	f.pod.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: &group, FSGroupChangePolicy: &policy}
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(data)}
 	_, err := f.set.Make(t.Context(), f.pod, nil)
-	check(t, err)
+	testkit.Must(t, err)
 	owned := func(path string) (gid uint32, mode os.FileMode) {
 		info, err := os.Lstat(path)
-		check(t, err)
+		testkit.Must(t, err)
 		return info.Sys().(*syscall.Stat_t).Gid, info.Mode()
 	}
 	for path, want := range map[string]os.FileMode{"": 0o770 | os.ModeSetgid, "sub": 0o770 | os.ModeSetgid, "sub/file": 0o660} {
@@ -136,10 +129,10 @@ func TestTheGroupGetsTheVolume(t *testing.T) {
 		t.Error("a link was followed")
 	}
 	// The root is right, so nothing below it is looked at.
-	check(t, os.Chown(filepath.Join(data, "sub", "file"), -1, 0))
-	check(t, unix.Unmount(filepath.Join(f.dir, "v0"), unix.MNT_DETACH))
+	testkit.Must(t, os.Chown(filepath.Join(data, "sub", "file"), -1, 0))
+	testkit.Must(t, unix.Unmount(filepath.Join(f.dir, "v0"), unix.MNT_DETACH))
 	_, err = f.set.Make(t.Context(), f.pod, nil)
-	check(t, err)
+	testkit.Must(t, err)
 	if gid, _ := owned(filepath.Join(data, "sub", "file")); gid != 0 {
 		t.Error("all of the volume was changed again")
 	}
@@ -152,7 +145,7 @@ func TestTheGroupGetsAVolumeThatChanges(t *testing.T) {
 	name := func(i int) string { return filepath.Join(data, fmt.Sprintf("file-%04d", i)) }
 	const files = 2000
 	for i := range files {
-		check(t, os.WriteFile(name(i), nil, 0o600))
+		testkit.Must(t, os.WriteFile(name(i), nil, 0o600))
 	}
 	group := int64(4321)
 	f.pod.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: &group}
@@ -169,7 +162,7 @@ func TestTheGroupGetsAVolumeThatChanges(t *testing.T) {
 		removed <- os.Remove(name(files - 2))
 	}()
 	_, err := f.set.Make(t.Context(), f.pod, nil)
-	check(t, errors.Join(err, <-removed))
+	testkit.Must(t, errors.Join(err, <-removed))
 	if !given(files - 1) {
 		t.Error("the files behind one that went are not the group's")
 	}
@@ -185,17 +178,17 @@ func part(t *testing.T, root, sub string) (string, error) {
 
 func TestSubPath(t *testing.T) {
 	root := t.TempDir()
-	check(t, os.Chmod(root, 0o777|os.ModeSetgid))
-	check(t, os.MkdirAll(filepath.Join(root, "a", "b"), 0o755))
-	check(t, os.WriteFile(filepath.Join(root, "a", "file"), []byte("text"), 0o644))
-	check(t, os.Symlink("a/b", filepath.Join(root, "inside")))
+	testkit.Must(t, os.Chmod(root, 0o777|os.ModeSetgid))
+	testkit.Must(t, os.MkdirAll(filepath.Join(root, "a", "b"), 0o755))
+	testkit.Must(t, os.WriteFile(filepath.Join(root, "a", "file"), []byte("text"), 0o644))
+	testkit.Must(t, os.Symlink("a/b", filepath.Join(root, "inside")))
 	for _, sub := range []string{"a", "a/b", "a/./b/", "inside", "new/folder", "a/new", "inside/new"} {
 		at, err := part(t, root, sub)
-		check(t, err)
+		testkit.Must(t, err)
 		if yes, err := mountinfo.Mounted(at); err != nil || !yes {
 			t.Errorf("%s is not mounted: %v", sub, err)
 		}
-		check(t, os.WriteFile(filepath.Join(at, "made"), nil, 0o644))
+		testkit.Must(t, os.WriteFile(filepath.Join(at, "made"), nil, 0o644))
 		if _, err := os.Stat(filepath.Join(root, sub, "made")); err != nil {
 			t.Errorf("%s shows something else: %v", sub, err)
 		}
@@ -206,13 +199,13 @@ func TestSubPath(t *testing.T) {
 		}
 	}
 	at, err := part(t, root, "a/file")
-	check(t, err)
+	testkit.Must(t, err)
 	if text, err := os.ReadFile(at); err != nil || string(text) != "text" {
 		t.Errorf("the file is %q, %v", text, err)
 	}
 	// Again, as for the next attempt of a container: one mount takes the place of the other.
-	check(t, volume.SubPath(root, "a", at))
-	check(t, unix.Unmount(at, unix.MNT_DETACH))
+	testkit.Must(t, volume.SubPath(root, "a", at))
+	testkit.Must(t, unix.Unmount(at, unix.MNT_DETACH))
 	if yes, err := mountinfo.Mounted(at); err != nil || yes {
 		t.Errorf("mounts pile up: %v", err)
 	}
@@ -220,10 +213,10 @@ func TestSubPath(t *testing.T) {
 
 func TestNothingEscapesFromASubPath(t *testing.T) {
 	root, outside := t.TempDir(), t.TempDir()
-	check(t, os.Mkdir(filepath.Join(root, "dir"), 0o755))
+	testkit.Must(t, os.Mkdir(filepath.Join(root, "dir"), 0o755))
 	for name, to := range map[string]string{"abs": outside, "up": "../../" + filepath.Base(filepath.Dir(outside)), "proc": "/proc/self/root", "cwd": "/proc/self/cwd",
 		"chain": "abs", "dir/up": "../../x", "dangling": outside + "/none", "loop": "loop", "etc": "/etc"} {
-		check(t, os.Symlink(to, filepath.Join(root, name)))
+		testkit.Must(t, os.Symlink(to, filepath.Join(root, name)))
 	}
 	for _, sub := range []string{"abs", "abs/x", "up", "up/x", "proc", "proc/etc", "cwd", "chain", "chain/new", "dir/up", "dir/up/new", "dangling",
 		"dangling/x", "loop", "etc/passwd", "/etc", "..", "../x", "dir/../../x", "dir/.."} {
@@ -244,9 +237,9 @@ func TestNothingEscapesFromASubPath(t *testing.T) {
 func TestNothingEscapesFromASubPathThatIsSwapped(t *testing.T) {
 	testkit.RequireRoot(t)
 	root, outside := t.TempDir(), t.TempDir()
-	check(t, os.WriteFile(filepath.Join(outside, "secret"), nil, 0o600))
-	check(t, os.Mkdir(filepath.Join(root, "dir"), 0o755))
-	check(t, os.Symlink(outside, filepath.Join(root, "link")))
+	testkit.Must(t, os.WriteFile(filepath.Join(outside, "secret"), nil, 0o600))
+	testkit.Must(t, os.Mkdir(filepath.Join(root, "dir"), 0o755))
+	testkit.Must(t, os.Symlink(outside, filepath.Join(root, "link")))
 	stop := make(chan struct{})
 	var attacker sync.WaitGroup
 	attacker.Go(func() {
@@ -267,7 +260,7 @@ func TestNothingEscapesFromASubPathThatIsSwapped(t *testing.T) {
 				if _, err := os.Stat(filepath.Join(at, "secret")); err == nil {
 					t.Error("the outside is mounted")
 				}
-				check(t, unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW))
+				testkit.Must(t, unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW))
 			}
 		}
 	}
@@ -297,14 +290,14 @@ func TestFolders(t *testing.T) {
 		t.Fatal(err)
 	}
 	down = nil
-	check(t, f.Make(t.Context(), pv))
-	check(t, os.WriteFile(filepath.Join(dir, "v", "data"), nil, 0o600))
+	testkit.Must(t, f.Make(t.Context(), pv))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "v", "data"), nil, 0o600))
 	pv = stored
-	check(t, f.Make(t.Context(), pv))
+	testkit.Must(t, f.Make(t.Context(), pv))
 
 	now := metav1.Now()
 	pv.DeletionTimestamp = &now
-	check(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{pv}))
+	testkit.Must(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{pv}))
 	if _, err := os.Stat(filepath.Join(dir, "v", "data")); err != nil {
 		t.Fatal("a volume that is protected was removed")
 	}
@@ -319,7 +312,7 @@ func TestFolders(t *testing.T) {
 		t.Fatal(err)
 	}
 	down = nil
-	check(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{pv}))
+	testkit.Must(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{pv}))
 	if _, err := os.Stat(filepath.Join(dir, "v")); !errors.Is(err, os.ErrNotExist) || slices.Contains(stored.Finalizers, localvolume.Finalizer) {
 		t.Errorf("the folder: %v; the volume: %v", err, stored.Finalizers)
 	}
@@ -327,8 +320,8 @@ func TestFolders(t *testing.T) {
 	kept := pv.DeepCopy()
 	kept.Name, kept.Spec.Local.Path = "w", filepath.Join(dir, "w")
 	kept.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
-	check(t, os.MkdirAll(kept.Spec.Local.Path, 0o755))
-	check(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{kept}))
+	testkit.Must(t, os.MkdirAll(kept.Spec.Local.Path, 0o755))
+	testkit.Must(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{kept}))
 	if _, err := os.Stat(kept.Spec.Local.Path); err != nil || len(stored.Finalizers) != 0 {
 		t.Errorf("what is to be kept: %v, %v", err, stored.Finalizers)
 	}
@@ -353,9 +346,9 @@ func TestMemoryIsBoundedByWhatThePodMayHave(t *testing.T) {
 		f := newFixture(t, corev1.VolumeSource{EmptyDir: source})
 		f.pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: quantity(test.pod)}
 		made, err := f.set.Make(t.Context(), f.pod, nil)
-		check(t, err)
+		testkit.Must(t, err)
 		var stat unix.Statfs_t
-		check(t, unix.Statfs(made.Places["v0"], &stat))
+		testkit.Must(t, unix.Statfs(made.Places["v0"], &stat))
 		if got := stat.Blocks * uint64(stat.Bsize); got != test.want {
 			t.Errorf("%s: %d bytes, want %d", name, got, test.want)
 		}

@@ -77,7 +77,7 @@ func (n *network) awaitHolders(t *testing.T, not *machine) *machine {
 
 func (n *network) logged(t *testing.T) string {
 	text, err := os.ReadFile(n.log.Name())
-	must(t, err)
+	testkit.Must(t, err)
 	return string(text)
 }
 

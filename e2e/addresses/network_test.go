@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -35,13 +36,6 @@ type network struct {
 	log      *os.File
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // newNetwork gives both ends of each trunk the options of bridge(8).
 func newNetwork(t *testing.T, prefix netip.Prefix, trunk string) *network {
 	switches, n := nstest.New(t), &network{ip: host(prefix.Addr(), client)}
@@ -51,9 +45,9 @@ func newNetwork(t *testing.T, prefix netip.Prefix, trunk string) *network {
 		nstest.Join(t, m.ns, "eth0", netip.PrefixFrom(m.ip, prefix.Bits()), switches, port, netip.MustParsePrefix("198.51.100.1/32"))
 		switches.Shell(t, fmt.Sprintf("ip link set %s master %s", port, bridge))
 		device, err := m.ns.Links().LinkByName("eth0")
-		must(t, err)
+		testkit.Must(t, err)
 		link, err := neighbor.LinkOf(device, m.ip)
-		must(t, err)
+		testkit.Must(t, err)
 		m.mac, m.tap = link.MAC, tap(t, switches, port)
 		return m, link
 	}
@@ -70,11 +64,11 @@ func newNetwork(t *testing.T, prefix netip.Prefix, trunk string) *network {
 		}
 	}
 	asker, link := plug(client, "spine")
-	must(t, asker.ns.Do(func() (err error) { n.client, err = neighbor.Open(link); return err }))
+	testkit.Must(t, asker.ns.Do(func() (err error) { n.client, err = neighbor.Open(link); return err }))
 	t.Cleanup(func() { _ = n.client.Close() })
 	var err error
 	n.log, err = os.Create(filepath.Join(t.TempDir(), "log"))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = n.log.Close() })
 	return n
 }
@@ -83,14 +77,14 @@ func (n *network) start(t *testing.T, m *machine, port uint16) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "ELECTION_AT="+netip.AddrPortFrom(m.ip, port).String()), n.log, n.log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, m.ns.Do(cmd.Start))
+	testkit.Must(t, m.ns.Do(cmd.Start))
 	m.processes = append(m.processes, cmd.Process)
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 }
 
 func (m *machine) signal(t *testing.T, s syscall.Signal) {
 	for _, p := range m.processes {
-		must(t, p.Signal(s))
+		testkit.Must(t, p.Signal(s))
 	}
 }
 
@@ -98,7 +92,7 @@ func (m *machine) signal(t *testing.T, s syscall.Signal) {
 func (n *network) holders(t *testing.T, addresses []netip.Addr) map[netip.Addr][]neighbor.MAC {
 	for _, m := range n.machines {
 		for _, a := range addresses {
-			must(t, n.client.Send(neighbor.Message{Kind: neighbor.Request, Target: a, Client: n.ip, Peer: m.mac}))
+			testkit.Must(t, n.client.Send(neighbor.Message{Kind: neighbor.Request, Target: a, Client: n.ip, Peer: m.mac}))
 		}
 	}
 	holders := map[netip.Addr][]neighbor.MAC{}
@@ -116,17 +110,17 @@ func (n *network) holders(t *testing.T, addresses []netip.Addr) map[netip.Addr][
 // tap opens a socket that keeps a port's packets, with the kernel's times, until the test ends.
 func tap(t *testing.T, ns *nstest.NS, port string) (fd int) {
 	device, err := ns.Links().LinkByName(port)
-	must(t, err)
-	must(t, ns.Do(func() (err error) {
+	testkit.Must(t, err)
+	testkit.Must(t, ns.Do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 		return err
 	}))
 	t.Cleanup(func() { _ = unix.Close(fd) })
-	must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 64<<20))
-	must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1))
-	must(t, unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1))
+	testkit.Must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 64<<20))
+	testkit.Must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1))
+	testkit.Must(t, unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1))
 	all := binary.NativeEndian.Uint16([]byte{0, unix.ETH_P_ALL})
-	must(t, unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: device.Attrs().Index}))
+	testkit.Must(t, unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: device.Attrs().Index}))
 	return fd
 }
 
@@ -139,7 +133,7 @@ func (m *machine) peak(t *testing.T, client netip.Addr) (peak int) {
 		if err == unix.EAGAIN {
 			return peak
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		kind := binary.BigEndian.Uint16(packet[12:])
 		ndp := kind == unix.ETH_P_IPV6 && packet[20] == unix.IPPROTO_ICMPV6 && (packet[54] == 135 || packet[54] == 136)
 		if kind != unix.ETH_P_ARP && !ndp || bytes.Contains(packet[:n], client.AsSlice()) {

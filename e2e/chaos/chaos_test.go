@@ -12,19 +12,13 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/internal/testkit"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestASeedRepeatsItsScheduleAndARoundHasEveryKind(t *testing.T) {
 	round := func(seed uint64) (steps []string) {
 		s, err := newSchedule(seed, "")
-		must(t, err)
+		testkit.Must(t, err)
 		seen := map[string]bool{}
 		for range kinds {
 			plans := s.next()
@@ -58,8 +52,8 @@ func TestAnUnknownKindIsRefused(t *testing.T) {
 func TestShortRun(t *testing.T) {
 	harness.RequirePrograms(t)
 	s, err := parse([]string{"-for", "1m", "-seed", "7", "-out", "../../bin/chaos"})
-	must(t, err)
-	must(t, chaos(t.Context(), s))
+	testkit.Must(t, err)
+	testkit.Must(t, chaos(t.Context(), s))
 }
 
 // TestAKilledRunLeavesNothing kills a copy of itself that has a paused host with a disk.
@@ -68,31 +62,31 @@ func TestAKilledRunLeavesNothing(t *testing.T) {
 	programs := harness.RequirePrograms(t)
 	if os.Getenv(victim) != "" {
 		p, err := newPlace(t.Context(), programs.Holt)
-		must(t, err)
+		testkit.Must(t, err)
 		c, err := harness.Up(t.Context(), programs, p.name, harness.Size{Servers: 1}, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = newInjector(t.Context(), c, p.folder)
-		must(t, err)
-		must(t, c.Local.Pause(t.Context(), "server-1"))
+		testkit.Must(t, err)
+		testkit.Must(t, c.Local.Pause(t.Context(), "server-1"))
 		fmt.Println(p.name)
 		_, err = io.Copy(io.Discard, os.Stdin)
-		must(t, err)
+		testkit.Must(t, err)
 		return
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), victim+"=1")
 	_, err := cmd.StdinPipe()
-	must(t, err)
+	testkit.Must(t, err)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testkit.Must(t, err)
+	testkit.Must(t, cmd.Start())
 	lines := bufio.NewScanner(out)
 	lines.Scan()
 	name := lines.Text()
 	if _, err := localcluster.Load(name); err != nil || nothingLeft(name) == nil {
 		t.Errorf("the run has no cluster, or the check does not see it: %v", err)
 	}
-	must(t, cmd.Process.Kill())
+	testkit.Must(t, cmd.Process.Kill())
 	_ = cmd.Wait() // it was killed
-	must(t, awaitNothingLeft(name))
+	testkit.Must(t, awaitNothingLeft(name))
 }

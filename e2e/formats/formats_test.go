@@ -21,16 +21,10 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
 	"github.com/holt-project/holt/server"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestDataFolderOfEachRelease(t *testing.T) {
 	releasedata.Each(t, func(t *testing.T, dir string) {
@@ -41,11 +35,11 @@ func TestDataFolderOfEachRelease(t *testing.T) {
 func TestBackupOfEachRelease(t *testing.T) {
 	releasedata.Each(t, func(t *testing.T, dir string) {
 		backup, err := os.Open(filepath.Join(dir, "backup.holt"))
-		must(t, err)
+		testkit.Must(t, err)
 		defer backup.Close()
 		c := config(t, filepath.Join(dir, "restored"))
 		_, err = server.Restore(t.Context(), c, backup, releasedata.Read[encryption.Ring](t, dir, "keys.json"))
-		must(t, err)
+		testkit.Must(t, err)
 		// A restore gives all objects new revisions, and replaces the two objects that describe the servers.
 		want := releasedata.Read[objects](t, dir, "objects.json")
 		delete(want["/apis/discovery.k8s.io/v1/endpointslices"], "default/kubernetes")
@@ -59,7 +53,7 @@ func config(t *testing.T, dataDir string) server.Config {
 	var ports [2]uint16
 	for i := range ports {
 		l, err := net.Listen("tcp", serverAddress+":0")
-		must(t, err)
+		testkit.Must(t, err)
 		defer l.Close()
 		ports[i] = l.Addr().(*net.TCPAddr).AddrPort().Port()
 	}
@@ -88,15 +82,15 @@ func checkServes(t *testing.T, c server.Config, dir string, released objects, op
 	// at a new port connects to itself before that.
 	url := "https://" + netip.AddrPortFrom(c.Bind, c.Port).String()
 	api, err := client.New([]string{url}, &tls.Config{InsecureSkipVerify: true}, "formats")
-	must(t, err)
+	testkit.Must(t, err)
 	defer api.Close()
 	token, err := os.ReadFile(filepath.Join(dir, "token"))
-	must(t, err)
+	testkit.Must(t, err)
 	api.Login = bearer(token)
-	must(t, harness.Await(ctx, "the server serves", func(ctx context.Context) error { return get(ctx, api, "/api/v1/namespaces", nil) }))
+	testkit.Must(t, harness.Await(ctx, "the server serves", func(ctx context.Context) error { return get(ctx, api, "/api/v1/namespaces", nil) }))
 	got := objects{}
 	for path, want := range released {
-		must(t, got.read(ctx, api, path))
+		testkit.Must(t, got.read(ctx, api, path))
 		for name, object := range want {
 			if diff := difference(object, got[path][name], options...); diff != "" {
 				t.Errorf("%s %s (-release +this build):\n%s", path, name, diff)
@@ -107,7 +101,7 @@ func checkServes(t *testing.T, c server.Config, dir string, released objects, op
 	if got[configMaps]["default/changed"] == nil || got[configMaps]["default/deleted"] != nil {
 		t.Errorf("want the changed ConfigMap and not the deleted one, got %v", got[configMaps])
 	}
-	must(t, api.Create(ctx, harness.ConfigMaps, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "new"}}))
+	testkit.Must(t, api.Create(ctx, harness.ConfigMaps, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "new"}}))
 }
 
 var ignoreRevision = cmpopts.IgnoreMapEntries(func(key string, _ any) bool { return key == "resourceVersion" })

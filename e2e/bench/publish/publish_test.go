@@ -11,29 +11,23 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/bench/figures"
+	"github.com/holt-project/holt/internal/testkit"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // checkout copies the real pages and saves the results, the oldest first.
 func checkout(t *testing.T, results ...figures.Result) string {
 	t.Helper()
 	root := t.TempDir()
-	must(t, os.MkdirAll(filepath.Join(root, "docs/reference"), 0o755))
+	testkit.Must(t, os.MkdirAll(filepath.Join(root, "docs/reference"), 0o755))
 	for _, page := range pages {
 		data, err := os.ReadFile(filepath.Join("../../..", page))
-		must(t, err)
-		must(t, os.WriteFile(filepath.Join(root, page), data, 0o644))
+		testkit.Must(t, err)
+		testkit.Must(t, os.WriteFile(filepath.Join(root, page), data, 0o644))
 	}
 	for i, r := range results {
 		r.Command = figures.Begin("measure", "A=/home/a/holt", "B=../a/list", "C=a/b|c").Command
 		r.Machine, r.Time = "a machine", time.Date(2001, 1, 1+i, 0, 0, 0, 0, time.UTC)
-		must(t, r.Save(filepath.Join(root, figures.Dir)))
+		testkit.Must(t, r.Save(filepath.Join(root, figures.Dir)))
 	}
 	return root
 }
@@ -42,7 +36,7 @@ func allPages(t *testing.T, root string) (text string) {
 	t.Helper()
 	for _, page := range pages {
 		data, err := os.ReadFile(filepath.Join(root, page))
-		must(t, err)
+		testkit.Must(t, err)
 		text += string(data)
 	}
 	return text
@@ -76,7 +70,7 @@ func TestPublish(t *testing.T) {
 		conformance("def", map[string]string{"[sig-cli] a": "passed", "[sig-cli] b": "failed", "[sig-cli] d": "skipped"}),
 		result("peers-single", headlines["peers-single"].rows...), result("peers-triple"), result("peers-custom"),
 		result("peers-hollow"), result("images"), result("proxy"), result("web"), result("dns"))
-	must(t, publish(root, io.Discard))
+	testkit.Must(t, publish(root, io.Discard))
 	got := allPages(t, root)
 	for _, want := range []string{
 		`| x\|y | 2 s (1 to 60) | 5 |`, "| size | 64.1 MB | 1 |", "| p99 | 2 ms (1 to 9) | 5 |",
@@ -92,7 +86,7 @@ func TestPublish(t *testing.T) {
 	if strings.Contains(got, "| superseded") {
 		t.Error("the pages show the older result")
 	}
-	must(t, publish(root, io.Discard))
+	testkit.Must(t, publish(root, io.Discard))
 	if allPages(t, root) != got {
 		t.Error("a second run changed the pages")
 	}
@@ -142,7 +136,7 @@ func TestTableWithoutResultStays(t *testing.T) {
 func TestMistakesChangeNoPage(t *testing.T) {
 	with := func(file, content string) string {
 		root := checkout(t, result("dns"))
-		must(t, os.WriteFile(filepath.Join(root, file), []byte(content), 0o644))
+		testkit.Must(t, os.WriteFile(filepath.Join(root, file), []byte(content), 0o644))
 		return root
 	}
 	for want, root := range map[string]string{

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 //go:embed *.zip
@@ -18,15 +20,15 @@ var archives embed.FS
 func Each(t *testing.T, test func(t *testing.T, dir string)) {
 	t.Helper()
 	entries, err := archives.ReadDir(".")
-	check(t, err)
+	testkit.Must(t, err)
 	for _, entry := range entries {
 		t.Run(strings.TrimSuffix(entry.Name(), ".zip"), func(t *testing.T) {
 			data, err := archives.ReadFile(entry.Name())
-			check(t, err)
+			testkit.Must(t, err)
 			files, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
-			check(t, err)
+			testkit.Must(t, err)
 			dir := t.TempDir()
-			check(t, os.CopyFS(dir, files))
+			testkit.Must(t, os.CopyFS(dir, files))
 			test(t, dir)
 		})
 	}
@@ -36,14 +38,7 @@ func Each(t *testing.T, test func(t *testing.T, dir string)) {
 func Read[T any](t *testing.T, dir, file string) (value T) {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(dir, file))
-	check(t, err)
-	check(t, json.Unmarshal(data, &value))
+	testkit.Must(t, err)
+	testkit.Must(t, json.Unmarshal(data, &value))
 	return value
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

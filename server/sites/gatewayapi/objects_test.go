@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	naming "github.com/holt-project/holt/server/controllers/definitions"
 	"github.com/holt-project/holt/server/kinds"
@@ -23,29 +24,22 @@ var rewrite = flag.Bool("rewrite", false, "write the embedded definitions from t
 
 type definition = apiextensionsv1.CustomResourceDefinition
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestDefinitionsAreThoseOfTheModule(t *testing.T) {
 	module, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api").Output()
-	check(t, err)
+	testkit.Must(t, err)
 	for i, plural := range plurals {
 		manifest, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(module)), "config/crd/standard/gateway.networking.k8s.io_"+plural+".yaml"))
-		check(t, err)
+		testkit.Must(t, err)
 		want := &definition{}
-		check(t, yaml.UnmarshalStrict(manifest, want))
+		testkit.Must(t, yaml.UnmarshalStrict(manifest, want))
 		if *rewrite {
-			check(t, os.WriteFile(fileOf(plural), storedForm(t, want), 0o644))
+			testkit.Must(t, os.WriteFile(fileOf(plural), storedForm(t, want), 0o644))
 			continue
 		}
 		all, err := definitions()
-		check(t, err)
+		testkit.Must(t, err)
 		got, err := kinds.WholeDefinition(all[i])
-		check(t, err)
+		testkit.Must(t, err)
 		apiextensionsv1.SetObjectDefaults_CustomResourceDefinition(want)
 		if !equality.Semantic.DeepEqual(got.Spec, want.Spec) || !equality.Semantic.DeepEqual(got.Annotations, want.Annotations) {
 			t.Errorf("%s differs from the module's manifest; run: go test ./server/sites/gatewayapi -rewrite", fileOf(plural))
@@ -62,7 +56,7 @@ func storedForm(t *testing.T, d *definition) []byte {
 	d = controllertest.Get[*definition](c, d.Name)
 	d.UID, d.CreationTimestamp = "", metav1.Time{}
 	raw, err := c.Kinds.Of(d).Encode(d)
-	check(t, err)
+	testkit.Must(t, err)
 	return raw
 }
 
@@ -72,11 +66,11 @@ func TestNewDefinitionsNeedNoFurtherWrite(t *testing.T) {
 	}
 	c := controllertest.New(t)
 	ops, err := CreateOps(c.Kinds, time.Now())
-	check(t, err)
+	testkit.Must(t, err)
 	results, err := c.Propose(t.Context(), ops)
-	check(t, err)
+	testkit.Must(t, err)
 	for _, r := range results {
-		check(t, r.Err)
+		testkit.Must(t, r.Err)
 	}
 	c.Idle(c.Loop(naming.NewNaming(c.Kinds)))
 }
