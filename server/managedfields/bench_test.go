@@ -36,14 +36,6 @@ func sampleConfigMap() *corev1.ConfigMap {
 	return c
 }
 
-func BenchmarkFirst(b *testing.B) {
-	k, obj := kind(b, "configmaps"), sampleConfigMap()
-	b.ReportAllocs()
-	for b.Loop() {
-		managedfields.New().Update(k, "", nil, obj.DeepCopy(), "kubectl")
-	}
-}
-
 func BenchmarkCreate(b *testing.B) {
 	for _, c := range []struct {
 		resource string

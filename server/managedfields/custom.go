@@ -28,7 +28,7 @@ type typeKey struct{}
 
 // TypeConverter returns the converter for objects of a kind, built-in or custom. It also takes unstructured objects.
 func (t *Tracker) TypeConverter(k *kinds.Kind) (managedfields.TypeConverter, error) {
-	all, err := t.types()
+	all, err := builtinTypes()
 	if k.Custom == nil {
 		return all, err
 	}

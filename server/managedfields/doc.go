@@ -16,5 +16,5 @@
 //   - A no-op write leaves managedFields and their timestamps unchanged.
 //   - A manager does not get the fields that its request cannot set, such as the status in a plain update.
 //
-// A Tracker is safe for concurrent use. It reads the schema once, at the first use.
+// A Tracker is safe for concurrent use. The process reads the schema once, at the first use.
 package managedfields

@@ -4,6 +4,7 @@ import (
 	_ "embed"
 	"fmt"
 	"reflect"
+	"sync"
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/klauspost/compress/zstd"
@@ -70,6 +71,16 @@ type packedRef struct {
 
 // types are the schema's, by the String of their GVK.
 type types map[string]typed.ParseableType
+
+// builtinTypes returns the types of all built-in kinds. Nobody may change them.
+var builtinTypes = sync.OnceValues(func() (types, error) {
+	all, err := unpack(packed)
+	if err == nil {
+		all.addDefinition()
+		all.addAPIService()
+	}
+	return all, err
+})
 
 // unpack reads the embedded schema.
 func unpack(data []byte) (types, error) {

@@ -211,3 +211,13 @@ func write(t *testing.T, p packedSchema) {
 	}
 	t.Logf("%d kinds, %d types, %d bytes, %d packed", len(p.Names), len(p.Types), len(plain), len(data))
 }
+
+// BenchmarkUnpack is the cost of a process's first write.
+func BenchmarkUnpack(b *testing.B) {
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := unpack(packed); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

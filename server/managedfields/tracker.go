@@ -16,8 +16,6 @@ import (
 
 // Tracker keeps the managedFields of the objects of all kinds.
 type Tracker struct {
-	types func() (types, error)
-
 	mu       sync.Mutex
 	managers map[part]*managedfields.FieldManager // made when first needed
 }
@@ -29,19 +27,7 @@ type part struct {
 }
 
 // New makes a tracker. It costs nothing until it is used.
-func New() *Tracker {
-	return &Tracker{
-		types: sync.OnceValues(func() (types, error) {
-			all, err := unpack(packed)
-			if err == nil {
-				all.addDefinition()
-				all.addAPIService()
-			}
-			return all, err
-		}),
-		managers: map[part]*managedfields.FieldManager{},
-	}
-}
+func New() *Tracker { return &Tracker{managers: map[part]*managedfields.FieldManager{}} }
 
 // Update assigns the fields that differ between live and obj to the manager, and sets obj's managedFields. live is nil
 // for a new object. subresource is empty for a write to the object itself. If the client sent no managedFields, the
@@ -133,7 +119,7 @@ func (t *Tracker) managerOf(p part, newBody func() runtime.Object, ignored field
 	if m := t.managers[p]; m != nil {
 		return m, nil
 	}
-	all, err := t.types()
+	all, err := builtinTypes()
 	if err != nil {
 		return nil, err
 	}
