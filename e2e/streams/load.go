@@ -103,9 +103,22 @@ func (l *Load) Log(ctx context.Context, pod string, follow bool, to io.Writer) e
 	return err
 }
 
+func (l *Load) awaitLog(ctx context.Context, pod, text string) error {
+	return harness.Await(ctx, fmt.Sprintf("pod %s logs %q", pod, text), func(ctx context.Context) error {
+		var log strings.Builder
+		if err := l.Log(ctx, pod, false, &log); err != nil || strings.Contains(log.String(), text) {
+			return err
+		}
+		return fmt.Errorf("its log is %q", &log)
+	})
+}
+
 // Forward sends so many bytes through a forwarded port and gets them back.
 func (l *Load) Forward(ctx context.Context, size int64) error {
 	remove, err := l.Pod(ctx, "echo", "echo", "7")
+	if err == nil {
+		err = l.awaitLog(ctx, "echo", "listening on") // one refused connection ends a port-forward
+	}
 	if err != nil {
 		return err
 	}
@@ -139,11 +152,7 @@ func (l *Load) Forward(ctx context.Context, size int64) error {
 
 // reflect sends bytes to an echo and compares what comes back.
 func reflect(ctx context.Context, address string, size int64) error {
-	var conn net.Conn
-	err := harness.Await(ctx, "the port answers", func(ctx context.Context) (err error) {
-		conn, err = (&net.Dialer{}).DialContext(ctx, "tcp", address)
-		return err
-	})
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}

@@ -66,8 +66,8 @@ func fill(ctx context.Context, args []string, _ io.Writer) error {
 	return nil
 }
 
-// echo sends back what comes to a TCP port.
-func echo(ctx context.Context, args []string, _ io.Writer) error {
+// echo sends back what comes to a TCP port. It prints a line when it listens.
+func echo(ctx context.Context, args []string, out io.Writer) error {
 	port, err := number(args, 1<<16-1)
 	if err != nil {
 		return err
@@ -77,6 +77,7 @@ func echo(ctx context.Context, args []string, _ io.Writer) error {
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = listener.Close() })
+	fmt.Fprintln(out, "listening on", listener.Addr())
 	for {
 		conn, err := listener.Accept()
 		if ctx.Err() != nil {
