@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,31 +35,22 @@ func hungry(name string) *corev1.Pod {
 			Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("500m")}}}}}}
 }
 
-// race has 50 clients create a pod each, a third of them on each server, and returns how many were let in. A create with
-// an unknown outcome is repeated.
-func race(t *testing.T, all []server.Config, prefix string, created func()) int {
+// race has 50 clients create a pod each, spread over the servers, and checks that ten pods get in. A create with an
+// unknown outcome is repeated. Its pod may exist although the repeat is refused, so only a list gives the exact number.
+func race(t *testing.T, all []server.Config, created func()) {
 	t.Helper()
 	clients := make([]*client.Client, len(all))
 	for i, c := range all {
 		clients[i] = api(t, c)
 	}
-	var in atomic.Int32
+	var acknowledged atomic.Int32
 	var wg sync.WaitGroup
 	for i := range 50 {
 		wg.Go(func() {
-			name := fmt.Sprintf("%s-%d", prefix, i)
 			for t.Context().Err() == nil {
-				cl := clients[i%len(clients)]
-				err := cl.Create(t.Context(), pods, hungry(name))
-				if apierrors.IsForbidden(err) {
-					// An earlier attempt may have created the pod. A full quota refuses the repeat before the store sees it.
-					if found := cl.Get(t.Context(), pods, "default", name, &corev1.Pod{}); !apierrors.IsNotFound(found) {
-						err = found
-					}
-				}
-				switch {
+				switch err := clients[i%len(clients)].Create(t.Context(), pods, hungry(fmt.Sprint("p-", i))); {
 				case err == nil, apierrors.IsAlreadyExists(err):
-					in.Add(1)
+					acknowledged.Add(1)
 					created()
 					return
 				case apierrors.IsForbidden(err):
@@ -71,7 +63,13 @@ func race(t *testing.T, all []server.Config, prefix string, created func()) int 
 		})
 	}
 	wg.Wait()
-	return int(in.Load())
+	shown(t, clients[0], map[corev1.ResourceName]string{"requests.cpu": "5"})
+	var list corev1.PodList
+	request := client.Request{Method: http.MethodGet, Path: client.Path(pods, "default", "", "")}
+	eventually(t, func() bool { return clients[0].Do(t.Context(), request, &list) == nil })
+	if len(list.Items) != 10 || acknowledged.Load() > 10 {
+		t.Errorf("%d pods exist and %d were acknowledged, want 10 and at most 10", len(list.Items), acknowledged.Load())
+	}
 }
 
 func shown(t *testing.T, cl *client.Client, want map[corev1.ResourceName]string) {
@@ -95,10 +93,7 @@ func TestQuotaIsExactOnAllServers(t *testing.T) {
 	if err := cl.Create(t.Context(), quotas, limit("requests.cpu", "5", "default")); err != nil {
 		t.Fatal(err)
 	}
-	if in := race(t, all, "p", func() {}); in != 10 {
-		t.Errorf("%d pods were let in, want 10", in)
-	}
-	shown(t, cl, map[corev1.ResourceName]string{"requests.cpu": "5"})
+	race(t, all, func() {})
 }
 
 func TestQuotaIsExactWhenTheLeaderGoes(t *testing.T) {
@@ -124,15 +119,11 @@ func TestQuotaIsExactWhenTheLeaderGoes(t *testing.T) {
 		case <-ctx.Done():
 		}
 	})
-	in := race(t, rest, "p", func() {
+	race(t, rest, func() {
 		if made.Add(1) == 3 {
 			close(third)
 		}
 	})
 	cancel()
 	wg.Wait()
-	if in != 10 {
-		t.Errorf("%d pods were let in, want 10", in)
-	}
-	shown(t, cl, map[corev1.ResourceName]string{"requests.cpu": "5"})
 }
