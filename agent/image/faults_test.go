@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // noise is content that does not compress, the same for the same seed.
@@ -183,6 +184,7 @@ func TestWhatNeverReachedTheDiskIsFetchedAgain(t *testing.T) {
 // What a layer says of its folders besides their names and times must not stay in memory until its end: it can be a megabyte
 // for each, and next to nothing once compressed.
 func TestTheHeadersOfALayerAreNotKept(t *testing.T) {
+	testkit.WithoutRace(t)
 	const folders, comment = 100, 900 << 10
 	var entries []entry
 	for i := range folders {

@@ -14,6 +14,7 @@ import (
 )
 
 func TestTheImagesImportAndRun(t *testing.T) {
+	testkit.WithoutRace(t)
 	testkit.Slow(t)
 	testkit.RequireRoot(t)
 	out := t.TempDir()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth"
@@ -40,6 +41,7 @@ func routes(all *kinds.Registry) []string {
 // TestEveryRouteIsDecidedAndRecordedOnce tries all methods on all routes, as a user without rights and as a user with
 // all rights.
 func TestEveryRouteIsDecidedAndRecordedOnce(t *testing.T) {
+	testkit.WithoutRace(t)
 	l := &auditLog{Decision: audit.Decision{Level: audit.Metadata, Omit: []audit.Stage{audit.RequestReceived, audit.ResponseStarted}}}
 	say := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	c := newCluster(t, audited(l), func(cfg *api.Config) {

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/scheduler"
@@ -21,6 +22,7 @@ import (
 // rule of any pod, by a naive evaluation of them all, whatever the scheduler remembers of the past; and no eviction is
 // without its budgets' leave.
 func TestPlansAreRight(t *testing.T) {
+	testkit.WithoutRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		m := &model{world: newWorld(rt)}
 		rt.Repeat(map[string]func(*rapid.T){

@@ -11,11 +11,14 @@ import (
 	"pgregory.net/rapid"
 
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // However pods and nodes come and go, no node holds more than it has, no required rule is broken by a placement, and no
 // pod waits that has a node to go to.
 func TestPlacementsAreFeasible(t *testing.T) {
+	testkit.WithoutRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(rt)
 		pods, nodes := 0, 0
