@@ -31,9 +31,17 @@ run_example() {
 	step_example
 }
 
+restored() { state | diff "$work/state" -; }
+
+# A forced reset of a server keeps a copy of the backups' keys, and nothing else.
+only_keys_left() {
+	on 1 'rm /var/lib/holt/server/keyring-*.json; rmdir /var/lib/holt/server /var/lib/holt'
+	restored
+}
+
 step_reset() {
 	on 1 'holt reset --yes --force'
-	state | diff "$work/state" -
+	only_keys_left
 }
 
 step_archive() { installs 'tar -xf holt.tar.gz' 'holt-*-amd64/install.sh'; }
@@ -107,7 +115,7 @@ step_deb() {
 	installs 'dpkg -i holt.deb' 'holt install'
 	prints 'holt reset' on 1 '! dpkg --remove holt 2>&1'
 	on 1 'holt reset --yes --force; dpkg --purge holt'
-	state | diff "$work/state" -
+	only_keys_left
 }
 
 # Debian's rpm would keep its database in /root.
@@ -116,7 +124,7 @@ step_rpm() {
 	installs "$rpm -U holt.rpm" 'holt install'
 	prints 'holt reset' on 1 "! $rpm -e holt 2>&1"
 	on 1 "holt reset --yes --force; $rpm -e holt"
-	state | diff "$work/state" -
+	only_keys_left
 }
 
 # goinstall.sh has compiled outside of the machine, without seccomp.
@@ -142,7 +150,8 @@ step_join() {
 	eventually prints ' Ready ' kubectl get node machine-1
 	prints '^0$' on 1 '{ ps -eww -o args; journalctl -u holt@agent; find /etc/holt /etc/systemd -type f -perm /044 -exec cat {} +; } |
 		grep -cFf /etc/holt/token || true'
-	step_reset
+	on 1 'holt reset --yes --force'
+	restored
 	kill "$server"
 	wait "$server"
 }
