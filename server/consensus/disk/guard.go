@@ -41,13 +41,16 @@ const lastChance = 10
 // smallWrite is the most bytes of a write whose time depends on the sync and not on the throughput.
 const smallWrite = 256 << 10
 
-// after calls late unless it is stopped within limit.
+// after calls late unless it is stopped within limit. If the first timer is overdue, the process has stood still, and
+// the last chance grows by that time, up to the whole limit.
 func after(limit time.Duration, late func()) (stop func()) {
 	done := make(chan struct{})
+	end := time.Now().Add(limit)
 	timer := time.AfterFunc(limit-limit/lastChance, func() {
+		overdue := time.Since(end) + limit/lastChance
 		select {
 		case <-done:
-		case <-time.After(limit / lastChance):
+		case <-time.After(min(limit/lastChance+overdue, limit)):
 			late()
 		}
 	})
