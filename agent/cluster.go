@@ -63,13 +63,6 @@ type wakeups struct {
 // newCluster makes the caches. They are empty until start.
 func newCluster(cfg *Config, api *client.Client) *cluster {
 	wake := wakeups{newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal()}
-	raise := func(signals ...signal) func() {
-		return func() {
-			for _, s := range signals {
-				s.raise()
-			}
-		}
-	}
 	name, log := cfg.Name, cfg.Log
 	c := &cluster{
 		API: volume.NewAPI(api, name, cfg.data("volumes")),

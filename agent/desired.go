@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/internal/client"
 )
@@ -21,7 +22,7 @@ type desired struct {
 // newDesired returns a set that is empty until loadStaticPods and start.
 func newDesired(cfg *Config, c *cluster) *desired {
 	return &desired{cluster: c, synced: make(chan struct{}),
-		static: static.New(cfg.staticPodDir(), cfg.Name, c, c.wake.pods.raise, cfg.Log)}
+		static: static.New(cfg.staticPodDir(), cfg.Name, c, raise(c.wake.pods, c.wake.mirrors), cfg.Log)}
 }
 
 // loadStaticPods reads the static pods, which run also without a server. It makes the default folder.
@@ -73,16 +74,17 @@ func (d *desired) Pods() []*corev1.Pod {
 
 // UpdateStatus writes a pod's status. A static pod's status goes into its mirror.
 func (d *desired) UpdateStatus(ctx context.Context, pod *corev1.Pod) error {
-	if d.static.Has(pod.UID) {
+	if oci.Static(pod) {
 		return d.static.UpdateStatus(ctx, pod)
 	}
 	return d.cluster.UpdateStatus(ctx, pod)
 }
 
-// Finish deletes a pod that has ended. For a static pod it deletes the mirror.
+// Finish removes a pod that has ended from the API, or from the static pods.
 func (d *desired) Finish(ctx context.Context, pod *corev1.Pod) error {
-	if d.static.Has(pod.UID) {
-		return d.static.Finish(ctx, pod)
+	if oci.Static(pod) {
+		d.static.Finish(pod)
+		return nil
 	}
 	return d.cluster.Finish(ctx, pod)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -63,5 +64,5 @@ func (l policyLinks) Attach(ctx context.Context, uid, netnsPath string) (dualsta
 	if i < 0 {
 		return nil, errors.New("the pod is deleted")
 	}
-	return addrs, networkpolicy.AwaitPodStart(ctx, l.desired.api, l.policies, all[i], l.desired.static.Has(all[i].UID))
+	return addrs, networkpolicy.AwaitPodStart(ctx, l.desired.api, l.policies, all[i], oci.Static(all[i]))
 }

@@ -97,6 +97,15 @@ func (s signal) raise() {
 	}
 }
 
+// raise returns a function that raises all the signals.
+func raise(signals ...signal) func() {
+	return func() {
+		for _, s := range signals {
+			s.raise()
+		}
+	}
+}
+
 // onChange calls update after each burst of changes until ctx ends. It also calls update every interval, unless that is zero.
 func onChange(ctx context.Context, changes signal, interval time.Duration, update func()) {
 	var tick <-chan time.Time

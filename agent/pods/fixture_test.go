@@ -283,17 +283,18 @@ func (l *links) Sweep(keep []string) error {
 
 // api is the little of an API server that a node needs.
 type api struct {
-	mu       sync.Mutex
-	revision int
-	pods     map[string]*corev1.Pod // by name
-	maps     map[string]*corev1.ConfigMap
-	secrets  map[string]*corev1.Secret // nil ones cannot be read
-	services []*corev1.Service
-	volumes  map[string]*corev1.PersistentVolume // by their claims
-	events   []string
-	history  []*corev1.Pod // every status that was written
-	down     bool
-	sync     func()
+	mu        sync.Mutex
+	revision  int
+	pods      map[string]*corev1.Pod // by name
+	maps      map[string]*corev1.ConfigMap
+	secrets   map[string]*corev1.Secret // nil ones cannot be read
+	services  []*corev1.Service
+	volumes   map[string]*corev1.PersistentVolume // by their claims
+	events    []string
+	history   []*corev1.Pod // every status that was written
+	down      bool
+	noMirrors bool // each write of a status is a conflict, as for a static pod without a mirror
+	sync      func()
 }
 
 func newAPI() *api {
@@ -397,7 +398,7 @@ func (a *api) UpdateStatus(_ context.Context, pod *corev1.Pod) error {
 		return apierrors.NewServiceUnavailable("away")
 	case have == nil || have.UID != pod.UID:
 		return apierrors.NewNotFound(corev1.Resource("pods"), pod.Name)
-	case have.ResourceVersion != pod.ResourceVersion:
+	case have.ResourceVersion != pod.ResourceVersion || a.noMirrors:
 		return apierrors.NewConflict(corev1.Resource("pods"), pod.Name, fmt.Errorf("changed"))
 	}
 	wire, err := json.Marshal(pod.Status)

@@ -111,6 +111,21 @@ func TestAStaticPodThatComesBackRunsAgain(t *testing.T) {
 	n.waitReady("back")
 }
 
+// The next pod of that name waits for Finish, and a static pod whose mirror was deleted gets no new mirror while it ends.
+func TestAStaticPodEndsWithoutAMirror(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	pod := newPod("old", container("main", "stubborn"))
+	pod.Annotations = map[string]string{"kubernetes.io/config.source": "file"}
+	n.api.create(pod)
+	n.waitReady("old")
+	n.api.mu.Lock()
+	n.api.noMirrors = true
+	n.api.mu.Unlock()
+	n.api.delete("old", 1)
+	n.waitGone("old")
+}
+
 func TestWhoIgnoresTheSignalIsKilled(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)

@@ -13,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/internal/podrules"
@@ -354,7 +355,7 @@ func (t *terminator) releaseDisk() error {
 // 5. The API gets the last status, the object is deleted, and the pod is forgotten.
 
 // syncTerminatedPod deletes the object of a deleted pod once the API has its last status. It forgets the pod once the
-// object is gone.
+// object is gone. A static pod does not wait for the API, because the next pod of its name must start without a server.
 func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gone bool) (time.Duration, error) {
 	t.m.allocations.remove(t.state.uid)
 	if gone || t.state.cameBack(pod) {
@@ -363,7 +364,7 @@ func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gon
 	if t.writer.done() {
 		t.state.closeDone()
 	}
-	if pod.DeletionTimestamp == nil || t.finished || !t.writer.done() {
+	if pod.DeletionTimestamp == nil || !oci.Static(pod) && (t.finished || !t.writer.done()) {
 		return forever, nil
 	}
 	if err := t.m.parts.Cluster.Finish(ctx, pod); err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {

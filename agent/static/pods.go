@@ -51,7 +51,7 @@ func New(dir, node string, api API, changed func(), log *slog.Logger) *Pods {
 // Load reads the folder. A folder that cannot be read changes nothing; files that hold no valid pod are ignored.
 func (p *Pods) Load() error {
 	list, err := Read(p.dir, p.node)
-	if list == nil && err != nil {
+	if list == nil {
 		return err
 	}
 	p.mu.Lock()
@@ -136,14 +136,11 @@ func (p *Pods) reflects(mirror, pod *corev1.Pod) bool {
 	return !past
 }
 
-// retire gives up the pod's mirror, and returns it if there is one: the next life of the pod gets its own.
-func (p *Pods) retire(pod *corev1.Pod) *corev1.Pod {
-	mirror := p.mirrors()[fullName(pod)]
-	if !p.reflects(mirror, pod) {
-		return nil
+// retire gives up the pod's mirror, so that the next run of the pod gets a new mirror.
+func (p *Pods) retire(pod *corev1.Pod) {
+	if mirror := p.mirrors()[fullName(pod)]; p.reflects(mirror, pod) {
+		p.past.Store(mirror.UID, true)
 	}
-	p.past.Store(mirror.UID, true)
-	return mirror
 }
 
 // seen is the pod with what the API says of it.
@@ -155,13 +152,6 @@ func (p *Pods) seen(pod, mirror *corev1.Pod) *corev1.Pod {
 	out.ResourceVersion, out.Generation = mirror.ResourceVersion, mirror.Generation
 	mirror.Status.DeepCopyInto(&out.Status)
 	return out
-}
-
-// Has tells whether the pod is a static one.
-func (p *Pods) Has(uid types.UID) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.wanted[uid] != nil || p.ending[uid] != nil
 }
 
 // errNoMirror makes a writer try again when it sees another version of the pod.
@@ -189,17 +179,13 @@ func (p *Pods) UpdateStatus(ctx context.Context, pod *corev1.Pod) error {
 	return err
 }
 
-// Finish forgets a static pod that has ended since its file has gone, and deletes its mirror.
-func (p *Pods) Finish(ctx context.Context, pod *corev1.Pod) error {
+// Finish forgets a static pod that has ended after its file changed or was removed. KeepMirrors then deletes its mirror.
+func (p *Pods) Finish(pod *corev1.Pod) {
+	p.retire(pod)
 	p.mu.Lock()
 	delete(p.ending, pod.UID)
 	p.mu.Unlock()
-	mirror := p.retire(pod)
 	p.changed()
-	if mirror != nil {
-		return p.api.Finish(ctx, mirror)
-	}
-	return nil
 }
 
 // KeepMirrors makes, replaces and deletes mirrors so that there is one of each static pod. owner is this node's UID in

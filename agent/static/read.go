@@ -29,14 +29,14 @@ const (
 	sourceKey = "kubernetes.io/config.source"
 )
 
-// Read reads the pods of a folder, by the names of their files. Hidden files and folders are left out. The error tells
-// of the files that are no pods; the others are returned with it.
+// Read reads the pods of a folder, by the names of their files. Hidden files and folders are left out. The error names
+// the invalid files, and the other pods are returned with it. The list is nil only if the folder cannot be read.
 func Read(dir, node string) ([]*corev1.Pod, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("static pods: %w", err)
 	}
-	var all []*corev1.Pod
+	all := []*corev1.Pod{}
 	var errs error
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
@@ -105,7 +105,7 @@ func complete(pod *corev1.Pod, data []byte, path, node string) {
 	pod.Spec.NodeName = node
 	// Nothing that happens to the node drives it away.
 	pod.Spec.Tolerations = append(pod.Spec.Tolerations, corev1.Toleration{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute})
-	pod.OwnerReferences, pod.ResourceVersion, pod.DeletionTimestamp = nil, "", nil
+	pod.OwnerReferences, pod.ResourceVersion, pod.CreationTimestamp, pod.DeletionTimestamp = nil, "", metav1.Time{}, nil
 	pod.Status = corev1.PodStatus{Phase: corev1.PodPending}
 	podrules.DefaultPod(&pod.Spec)
 }

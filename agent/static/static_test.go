@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -15,7 +16,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/static"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -155,11 +158,9 @@ func TestAChangedFileIsAnotherPod(t *testing.T) {
 	if len(all) != 1 || all[0].UID != old.UID || all[0].DeletionTimestamp == nil || *all[0].DeletionGracePeriodSeconds != 30 {
 		t.Fatalf("the old pod ends first: %+v", all)
 	}
-	if err := f.Finish(t.Context(), all[0]); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.KeepMirrors(t.Context(), "node-uid"); err != nil {
-		t.Fatal(err)
+	f.Finish(all[0])
+	for range 2 { // the old mirror is deleted, then the new mirror is made
+		testkit.Must(t, f.KeepMirrors(t.Context(), "node-uid"))
 	}
 	all = f.List()
 	if len(all) != 1 || all[0].UID == old.UID || all[0].Spec.Containers[0].Image != "i:2" ||
@@ -167,12 +168,13 @@ func TestAChangedFileIsAnotherPod(t *testing.T) {
 		t.Fatalf("then the new one begins: %+v", all)
 	}
 	f.have("web.yaml", "")
-	if err := f.Finish(t.Context(), f.List()[0]); err != nil || len(f.List()) != 0 || len(f.api.pods) != 0 {
+	f.Finish(f.List()[0])
+	if err := f.KeepMirrors(t.Context(), "node-uid"); err != nil || len(f.List()) != 0 || len(f.api.pods) != 0 {
 		t.Errorf("%v; left: %v, %v", err, f.List(), f.api.pods)
 	}
 }
 
-// A file may come back when the mirror says already how the pod has ended, and the cache of the API is behind.
+// A file may come back when the mirror says already how the pod has ended.
 func TestAPodThatComesBackHasNoPast(t *testing.T) {
 	for _, finished := range []bool{false, true} {
 		f := newFolder(t)
@@ -185,10 +187,7 @@ func TestAPodThatComesBackHasNoPast(t *testing.T) {
 		}
 		mirror := f.api.pods["web-node-1"]
 		if finished {
-			if err := f.Finish(t.Context(), old); err != nil {
-				t.Fatal(err)
-			}
-			f.api.pods["web-node-1"] = mirror // as the cache still has it
+			f.Finish(old)
 		}
 		f.have("web.yaml", web)
 		if all := f.List(); len(all) != 1 || all[0].UID != old.UID || all[0].Status.Phase != corev1.PodPending || all[0].DeletionTimestamp != nil {
@@ -205,6 +204,71 @@ func TestAPodThatComesBackHasNoPast(t *testing.T) {
 		if err := f.UpdateStatus(t.Context(), again); err != nil {
 			t.Errorf("finished %v: %v", finished, err)
 		}
+	}
+}
+
+func TestAnInvalidFileDoesNotKeepTheLastPodAlive(t *testing.T) {
+	f := newFolder(t)
+	f.have("web.yaml", web)
+	testkit.Must(t, os.WriteFile(filepath.Join(f.dir, "bad.yaml"), []byte("{"), 0o600))
+	testkit.Must(t, os.Remove(filepath.Join(f.dir, "web.yaml")))
+	if err := f.Load(); err == nil || !strings.Contains(err.Error(), "bad.yaml") {
+		t.Errorf("the invalid file is not reported: %v", err)
+	}
+	if all := f.List(); len(all) != 1 || all[0].DeletionTimestamp == nil {
+		t.Errorf("the pod without a file does not end: %+v", all)
+	}
+}
+
+func TestAFolderThatCannotBeReadEndsNoPod(t *testing.T) {
+	f := newFolder(t)
+	f.have("web.yaml", web)
+	testkit.Must(t, os.RemoveAll(f.dir))
+	if err := f.Load(); err == nil || f.List()[0].DeletionTimestamp != nil {
+		t.Errorf("%v; %+v", err, f.List())
+	}
+}
+
+// silentAPI is a server that takes requests and never answers.
+type silentAPI struct {
+	api
+	asked chan struct{}
+}
+
+func (a *silentAPI) CreatePod(ctx context.Context, _ *corev1.Pod) error {
+	close(a.asked)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestTheFolderIsFollowedWhileTheAPIHangs(t *testing.T) {
+	dir, server, changes := t.TempDir(), &silentAPI{asked: make(chan struct{})}, make(chan struct{}, 1)
+	pods := static.New(dir, "n", server, func() {}, slog.New(slog.DiscardHandler))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "web.yaml"), []byte(web), 0o600))
+	testkit.Must(t, pods.Load())
+	var group sync.WaitGroup
+	t.Cleanup(group.Wait)
+	group.Go(func() {
+		if err := pods.Run(t.Context(), changes, func() types.UID { return "node-uid" }); err != nil {
+			t.Error(err)
+		}
+	})
+	changes <- struct{}{}
+	<-server.asked
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "db.yaml"), []byte(strings.Replace(web, "web", "db", 1)), 0o600))
+	testkit.Await(t, "the second pod", func() bool { return len(pods.List()) == 2 })
+}
+
+// A file may be the output of kubectl get.
+func TestAPodFromAFileIsStaticAndItsCopyInTheAPIIsNot(t *testing.T) {
+	f := newFolder(t)
+	f.have("web.yaml", strings.Replace(web, "{name: web}", `{name: web, creationTimestamp: "2026-01-02T03:04:05Z"}`, 1))
+	pod := f.List()[0].DeepCopy()
+	if !oci.Static(pod) || !oci.Critical(pod) {
+		t.Error("the file's pod is not static and critical")
+	}
+	if pod.CreationTimestamp = metav1.Now(); oci.Static(pod) || oci.Critical(pod) {
+		t.Error("annotations make a pod of the API static or critical")
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 	again = time.Second
 )
 
-// Run keeps the set as the folder is, and the mirrors as the set, until ctx ends. changes yields when the API's pods or
+// Run keeps the set as the folder is, and the mirrors as the set, until ctx ends. changes yields when the set, the API's pods or
 // the Node may have changed; owner is the Node's UID in the API, empty while there is none.
 func (p *Pods) Run(ctx context.Context, changes <-chan struct{}, owner func() types.UID) error {
 	var group sync.WaitGroup
@@ -29,28 +31,37 @@ func (p *Pods) Run(ctx context.Context, changes <-chan struct{}, owner func() ty
 	if err != nil {
 		return err
 	}
+	group.Go(func() { p.followSet(ctx, changes, owner) }) // a slow server must not delay the folder
+	p.followFolder(ctx, files)
+	return nil
+}
+
+// followFolder loads the folder once its files have settled.
+func (p *Pods) followFolder(ctx context.Context, files <-chan struct{}) {
 	told := ""
-	for wait := sweep; ; {
-		t := time.NewTimer(wait)
+	for wait := settle; ; { // the first pass finds files that were written before the watch began
 		select {
 		case <-ctx.Done():
-			t.Stop()
-			return nil
+			return
 		case <-files:
-			t.Stop()
 			wait = settle
 			continue
-		case <-changes:
-		case <-t.C:
+		case <-time.After(wait):
+			wait = sweep
 		}
-		t.Stop()
-		wait = sweep
-		if err := p.Load(); err != nil && err.Error() != told {
+		if err := p.Load(); err == nil {
+			told = ""
+		} else if err.Error() != told {
 			told = err.Error()
 			p.log.Error("a static pod cannot be read", "error", err)
-		} else if err == nil {
-			told = ""
 		}
+	}
+}
+
+// followSet updates the mirrors after each change.
+func (p *Pods) followSet(ctx context.Context, changes <-chan struct{}, owner func() types.UID) {
+	for wait := sweep; sleep.OrWake(ctx, wait, changes); {
+		wait = sweep
 		if uid := owner(); uid != "" {
 			if err := p.KeepMirrors(ctx, uid); err != nil && ctx.Err() == nil {
 				p.log.Warn("the mirrors of static pods are tried again", "error", err)

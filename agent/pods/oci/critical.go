@@ -14,10 +14,10 @@ func Critical(pod *corev1.Pod) bool {
 	return Static(pod) || mirror || Priority(pod) >= systemCritical
 }
 
-// Static reports whether a pod is one that the node itself wants.
+// Static reports whether a pod comes from a file of the node. Any user can set the annotation, but every pod of the API has a
+// creationTimestamp.
 func Static(pod *corev1.Pod) bool {
-	source := pod.Annotations[configSource]
-	return source != "" && source != "api"
+	return pod.Annotations[configSource] == "file" && pod.CreationTimestamp.IsZero()
 }
 
 // Priority is the pod's, 0 if it has none.
