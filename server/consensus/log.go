@@ -13,10 +13,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// newHCLog gives the library a logger that writes to log.
-func newHCLog(log *slog.Logger) hclog.Logger {
+// newHCLog gives the library a logger that writes to log. Once running has ended, all messages are debug messages: the
+// library reports each connection that Close cuts as an error, from goroutines that outlive Close.
+func newHCLog(running context.Context, log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
-	l.RegisterSink(&slogSink{log: log, warned: map[string]time.Time{}})
+	l.RegisterSink(&slogSink{running: running, log: log, warned: map[string]time.Time{}})
 	return l
 }
 
@@ -30,7 +31,8 @@ var peerFailures = []string{
 const repeatAfter = 10 * time.Minute
 
 type slogSink struct {
-	log *slog.Logger
+	running context.Context
+	log     *slog.Logger
 
 	mu     sync.Mutex
 	warned map[string]time.Time // by message and server; guarded by mu
@@ -52,6 +54,7 @@ func (s *slogSink) due(key string) bool {
 func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	switch {
+	case s.running.Err() != nil:
 	case slices.Contains(peerFailures, msg) && len(args) > 1 && (args[0] == "peer" || args[0] == "target"):
 		if s.due(fmt.Sprint(msg, args[1])) {
 			to = slog.LevelWarn

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"log/slog"
 	"strings"
 	"testing"
@@ -11,7 +12,7 @@ import (
 func TestDeadServerIsLoggedSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		log := newHCLog(slog.New(slog.NewTextHandler(&out, nil)))
+		log := newHCLog(t.Context(), slog.New(slog.NewTextHandler(&out, nil)))
 		for began := time.Now(); time.Since(began) < repeatAfter*3/2; time.Sleep(3 * time.Second) {
 			log.Error("failed to heartbeat to", "peer", "192.0.2.1:6443", "error", "no route to host")
 		}
@@ -23,4 +24,18 @@ func TestDeadServerIsLoggedSeldom(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The reason why a server has stopped must be the last line of its log.
+func TestAClosedServerLogsNoErrorsOfTheLibrary(t *testing.T) {
+	var out strings.Builder
+	running, stop := context.WithCancel(t.Context())
+	log := newHCLog(running, slog.New(slog.NewTextHandler(&out, nil)))
+	log.Error("failed to decode incoming command", "error", "before")
+	stop()
+	log.Error("failed to decode incoming command", "error", "after")
+	log.Error("failed to heartbeat to", "peer", "192.0.2.1:6443", "error", "after")
+	if !strings.Contains(out.String(), "before") || strings.Contains(out.String(), "after") {
+		t.Errorf("the log is:\n%s", &out)
+	}
 }

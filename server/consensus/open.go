@@ -42,7 +42,7 @@ func (s *Server) open() error {
 		return err
 	}
 	var err error
-	log := newHCLog(s.cfg.Log)
+	log := newHCLog(s.life.ctx, s.cfg.Log)
 	end := s.engine.startup.begin(&step{does: "checks the file of the log"})
 	s.engine.storage, err = s.cfg.Storage(s.cfg.DataDir, log)
 	if end(); err != nil {

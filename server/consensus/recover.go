@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -51,7 +52,7 @@ func openStopped(cfg Config) (_ *Survivor, err error) {
 		return nil, fmt.Errorf("%w: there is no %s in %s", ErrNotAServer, identityFile, cfg.DataDir)
 	}
 	s := &Survivor{cfg: cfg}
-	if s.storage, err = cfg.Storage(cfg.DataDir, newHCLog(cfg.Log)); err != nil {
+	if s.storage, err = cfg.Storage(cfg.DataDir, newHCLog(context.Background(), cfg.Log)); err != nil {
 		return nil, err
 	}
 	if err := s.open(); err != nil {
@@ -158,7 +159,7 @@ func (s *Survivor) Recover(store *fsm.Store) (err error) {
 	m := &machine{store: store, digests: &digests{}, fatal: func(err error) { failed = err }, stop: closedChannel()}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(me.Address))
 	defer func() { err = errors.Join(err, trans.Close()) }()
-	conf := s.cfg.raft(next.id, newHCLog(s.cfg.Log))
+	conf := s.cfg.raft(next.id, newHCLog(context.Background(), s.cfg.Log))
 	err = raft.RecoverCluster(conf, m, s.storage.Log, s.storage.Stable, newest{s.storage.Snapshots}, trans, alone)
 	if s.sealed != nil && s.sealed.Missing() != nil {
 		return s.sealed.Missing()

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"errors"
 	"os"
 
@@ -19,7 +20,7 @@ func Seed(cfg Config, view fsm.View) (err error) {
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return err
 	}
-	log := newHCLog(cfg.Log)
+	log := newHCLog(context.Background(), cfg.Log)
 	files, err := cfg.Storage(cfg.DataDir, log)
 	if err != nil {
 		return err
