@@ -27,6 +27,9 @@ type Cluster struct {
 	Local *localcluster.Cluster
 	// API asks the servers in turn until one answers.
 	API *client.Client
+	// PatientAPI does not take a starved server for a dead one, which would fail the writes in flight. It is for tests in
+	// which no host hangs or loses power.
+	PatientAPI *client.Client
 
 	programs Programs
 	identity pki.Identity
@@ -98,6 +101,9 @@ func (c *Cluster) connect(ctx context.Context) error {
 			return err
 		}
 		urls = append(urls, URL(server))
+	}
+	if c.PatientAPI, err = client.NewPatient(urls, tls.Clone(), "e2e", 15*time.Second); err != nil {
+		return err
 	}
 	c.API, err = client.New(urls, tls, "e2e")
 	return err

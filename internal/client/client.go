@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -44,10 +45,15 @@ type Login interface {
 
 // New makes a client of servers, given as base URLs such as https://192.0.2.1:6443.
 func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
+	return NewPatient(servers, tls, userAgent, minTimeout)
+}
+
+// NewPatient is like New, but the client waits at least patience for a silent server.
+func NewPatient(servers []string, tls *tls.Config, userAgent string, patience time.Duration) (*Client, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("no server is named")
 	}
-	c := &Client{agent: userAgent, http: &http.Client{Transport: NewTransport(tls, minTimeout), CheckRedirect: noRedirect}}
+	c := &Client{agent: userAgent, http: &http.Client{Transport: NewTransport(tls, patience), CheckRedirect: noRedirect}}
 	c.SetServers(servers)
 	return c, nil
 }
