@@ -11,7 +11,7 @@
 //
 //   - A static pod refers to no object of the API. Only its file defines it.
 //   - A pod whose file has changed or gone gets its grace period before another pod of its name starts.
-//   - No start and no end of a static pod waits for the API.
+//   - A static pod starts, ends and is replaced also while no server answers.
 //   - The Manager knows a static pod by its own UID. The API knows it by the mirror's UID.
 //
 // Any goroutine may call the methods of Pods.
