@@ -80,9 +80,7 @@ func TestAdmissionRejectsPodsThatDoNotFit(t *testing.T) {
 	}
 	n.api.create(demanding("last", "1", 8081)) // rejected pods hold nothing
 	n.waitReady("last")
-	static := demanding("static", "1", 0)
-	static.Annotations = map[string]string{"kubernetes.io/config.source": "file"}
-	n.api.create(static)
+	n.api.create(asStatic(demanding("static", "1", 0)))
 	n.waitReady("static")
 }
 

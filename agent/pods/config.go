@@ -18,7 +18,8 @@ type Cluster interface {
 	// UpdateStatus writes pod.Status under the precondition of its resourceVersion, and fills in what the API
 	// made of it. It returns the API's errors as they are (apierrors.IsConflict, IsNotFound).
 	UpdateStatus(ctx context.Context, pod *corev1.Pod) error
-	// Finish deletes the object with grace period 0 and its UID as precondition.
+	// Finish deletes the object with grace period 0 and its UID as precondition. For a static pod it needs no server,
+	// and may be called repeatedly.
 	Finish(ctx context.Context, pod *corev1.Pod) error
 	// Record makes an Event about the pod; kind is Normal or Warning. It must not block.
 	Record(pod *corev1.Pod, kind, reason, message string)

@@ -244,6 +244,12 @@ func newPod(name string, c ...corev1.Container) *corev1.Pod {
 	}
 }
 
+// asStatic marks a pod as coming from a file of the node.
+func asStatic(pod *corev1.Pod) *corev1.Pod {
+	pod.Annotations = map[string]string{"kubernetes.io/config.source": "file"}
+	return pod
+}
+
 // links gives each pod an address, and remembers.
 type links struct {
 	mu    sync.Mutex

@@ -93,8 +93,7 @@ func TestDeletionIsGraceful(t *testing.T) {
 func TestAStaticPodThatComesBackRunsAgain(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	pod := newPod("back", container("main", "stubborn"))
-	pod.Annotations = map[string]string{"kubernetes.io/config.source": "file"}
+	pod := asStatic(newPod("back", container("main", "stubborn")))
 	n.api.create(pod)
 	n.waitReady("back")
 	n.await("the handler of SIGTERM", func() bool { return n.log("back", "main") == "ready\n" })
@@ -115,9 +114,7 @@ func TestAStaticPodThatComesBackRunsAgain(t *testing.T) {
 func TestAStaticPodEndsWithoutAMirror(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	pod := newPod("old", container("main", "stubborn"))
-	pod.Annotations = map[string]string{"kubernetes.io/config.source": "file"}
-	n.api.create(pod)
+	n.api.create(asStatic(newPod("old", container("main", "stubborn"))))
 	n.waitReady("old")
 	n.api.mu.Lock()
 	n.api.noMirrors = true
