@@ -49,6 +49,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	if err != nil {
 		return err
 	}
+	t.start(func(ctx context.Context) { self.identity.KeepKeys(ctx, self.api) }) // from here on, a rotation knows of the node
 	cluster := newCluster(cfg, self.api)
 	desired := newDesired(cfg, cluster)
 	policies, setNetwork, err := newPolicies(t.ctx, cfg, self, registered.subnets, cluster, desired)

@@ -28,10 +28,6 @@ type kubeletPort struct {
 // listenKubelet opens the port. Streams end with ctx.
 func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desired, w *workloads, proxy *proxy.Proxy,
 	sites *sites.Sites) (kubeletPort, error) {
-	tls, err := self.identity.ServerTLS()
-	if err != nil {
-		return kubeletPort{}, err
-	}
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(cfg.NodeIP, StreamPort).String())
 	if err != nil {
 		return kubeletPort{}, fmt.Errorf("kubelet port: %w; stop the process that has the port", err)
@@ -42,8 +38,8 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision,
 		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize,
 	}, w.pods, cfg.Log)
-	server := streams.NewServer(ctx, withUpgrades(cfg.Upgrades, self.identity.Grant.GossipKey, handler), cfg.Log)
-	server.TLSConfig = tls
+	server := streams.NewServer(ctx, withRotation(self, w.pods, withUpgrades(cfg.Upgrades, self.identity.GossipKeys, handler)), cfg.Log)
+	server.TLSConfig = self.identity.ServerTLS("h2", "http/1.1")
 	return kubeletPort{listener, server}, nil
 }
 

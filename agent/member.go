@@ -46,11 +46,14 @@ func joinCluster(ctx context.Context, cfg *Config) (member, error) {
 
 // startGossip joins the gossip of the servers that the client knows.
 func startGossip(t *tasks, cfg *Config, self member) (*gossip.Pool, error) {
-	pool, err := listenGossip(cfg, self.identity.Grant.GossipKey, slices.Concat(self.identity.Grant.Servers, cfg.Join))
+	pool, err := listenGossip(cfg, self.identity.GossipKeys(), slices.Concat(self.identity.Grant.Servers, cfg.Join))
 	if err != nil {
 		return nil, err
 	}
 	t.afterStop(func() { _ = pool.Close() }) // the sockets go with the process
+	if err := self.identity.UseGossipKeys(pool.SetKeys); err != nil {
+		return nil, err
+	}
 	peers := func() (addresses []string) {
 		for _, host := range serverlist.Hosts(self.api.Servers()) {
 			addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(int(cfg.GossipPort))))
@@ -63,9 +66,9 @@ func startGossip(t *tasks, cfg *Config, self member) (*gossip.Pool, error) {
 
 // listenGossip opens the agent's gossip port. Beside a server, the agent takes the next port. It does so also while that
 // server is down, so that the server finds its own port free.
-func listenGossip(cfg *Config, key []byte, servers []string) (*gossip.Pool, error) {
+func listenGossip(cfg *Config, keys [][]byte, servers []string) (*gossip.Pool, error) {
 	config := gossip.Config{Name: gossip.MemberName(pki.RoleAgent, cfg.Name), Address: cfg.NodeIP.String(),
-		Port: cmp.Or(int(cfg.GossipPort), ports.Gossip), Key: key}
+		Port: cmp.Or(int(cfg.GossipPort), ports.Gossip), Keys: keys}
 	if !slices.Contains(serverlist.Hosts(servers), config.Address) {
 		pool, err := gossip.Start(config, cfg.Log)
 		if err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
 )
 
 // registration is the agent's Node at the start.
@@ -41,6 +42,7 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 			fencing.Annotation:         fencing.Version,
 			wireguard.Annotation:       published.String(),
 			network.OverlayAnnotation:  string(cfg.Overlay),
+			pki.MachineAnnotation:      pki.MachineID(self.identity.Certificate()),
 			gossip.PortAnnotation:      gossipPort,
 			proxy.TunnelAnnotation:     proxy.TunnelID(self.identity.Grant.GossipKey),
 		}}

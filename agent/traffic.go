@@ -53,7 +53,7 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	podNet.KeepTable("holt-sctp", nat.Ensure)
 	relay, err := proxy.Start(proxy.Config{
 		Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets, ClusterCIDRs: allPods, ServiceRanges: podNet.ServiceRanges,
-		Nodes: cluster.nodes.List, Secret: self.identity.Grant.GossipKey, Inherited: handover,
+		Nodes: cluster.nodes.List, Secrets: self.identity.GossipKeys(), Inherited: handover,
 		Permits: policies.Permits, Changed: policies.SetDestination,
 		Interceptor: podNet, Translate: nat.Set, DNS: names, DNSAddr: netip.AddrPortFrom(granted.DNS, ports.DNS),
 	}, cfg.Log)
@@ -61,7 +61,8 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 		return nil, err
 	}
 	t.afterStop(relay.CloseAndStore)
-	return &traffic{podNet, policies, names, relay}, nil
+	setSecrets := func(keys [][]byte) error { relay.SetSecrets(keys); return nil }
+	return &traffic{podNet, policies, names, relay}, self.identity.UseGossipKeys(setSecrets)
 }
 
 // newSites makes the server of Ingresses and Gateways. It takes the sockets that openTraffic has left in inherited.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/holt-project/holt/agent/fence"
@@ -13,16 +14,19 @@ import (
 )
 
 // withUpgrades adds the route of upgrades to the agent's port.
-func withUpgrades(process *upgrade.Process, gossipKey []byte, next http.Handler) http.Handler {
+func withUpgrades(process *upgrade.Process, gossipKeys func() [][]byte, next http.Handler) http.Handler {
 	if process == nil {
 		return next
 	}
-	upgrades, proof := process.Handler(nil), []byte(upgrade.Proof(gossipKey))
+	upgrades := process.Handler(nil)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		proves := func(key []byte) bool {
+			return hmac.Equal([]byte(r.Header.Get(upgrade.ProofHeader)), []byte(upgrade.Proof(key)))
+		}
 		switch {
 		case r.URL.Path != upgrade.Path:
 			next.ServeHTTP(w, r)
-		case streams.FromServer(r) && hmac.Equal([]byte(r.Header.Get(upgrade.ProofHeader)), proof):
+		case streams.FromServer(r) && slices.ContainsFunc(gossipKeys(), proves):
 			upgrades.ServeHTTP(w, r)
 		default:
 			http.Error(w, "only an administrator may upgrade a node, with holt upgrade", http.StatusForbidden)

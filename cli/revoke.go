@@ -22,20 +22,21 @@ func newRevoke() *cobra.Command {
 		Long: `Refuse all certificates of a node or a user.
 
 Later certificates with the name are refused too, so the next machine or kubeconfig needs another name.
-Open watches and streams go on. Servers of release v0.1.0 ignore a revocation. For a join token, use holt token revoke.`,
+Its open watches and streams end. Servers of release v0.1.0 ignore a revocation. For a join token, use holt token revoke.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, user, _ := strings.Cut(args[0], "/")
 			note := ""
 			switch {
 			case kind == "node" && len(validation.IsDNS1123Subdomain(user)) == 0:
-				user, note = auth.NodePrefix+user, "To end the tokens of its pods, run: kubectl delete node "+user+"\n"
+				user, note = auth.NodePrefix+user, "To end the tokens of its pods, run: kubectl delete node "+user+"\n"+
+					"If the machine was stolen, run then: holt rotate gossip\n"
 			case kind != "user" || user == "":
 				return errors.New("the argument is not node/NAME or user/NAME; for a join token, use holt token revoke")
 			case strings.HasPrefix(user, "system:"):
 				return fmt.Errorf("%q is a name of the cluster, and cannot be revoked as a user: see SECURITY.md", user)
 			case user == auth.AdminUser:
-				note = "A server's admin.kubeconfig stays valid: see SECURITY.md.\n"
+				note = "A server's admin.kubeconfig stays valid until you run: holt rotate all\n"
 			}
 			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
 				if err := membership.RevokeCertificates(ctx, c, user); err != nil {

@@ -17,14 +17,14 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/bootstrap"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
-	"github.com/holt-project/holt/server/membership"
 )
 
 // writeAdminFiles writes the administrator's kubeconfig into the data folder, and on the first server the join tokens.
 // Afterwards only the store has the CA's key.
 func writeAdminFiles(cfg *Config, store *fsm.Store, boot *bootstrap.Bootstrapper, admin *adminKubeconfig) error {
-	if _, err := membership.LoadCluster(store.View()); err != nil { // the bootstrap has not run yet
+	if _, err := clusterkeys.Load(store.View()); err != nil { // the bootstrap has not run yet
 		return err
 	}
 	if f := boot.Secrets(); f != nil {
@@ -59,21 +59,21 @@ type adminKubeconfig struct {
 
 // write replaces the file by a kubeconfig with a new certificate.
 func (k *adminKubeconfig) write() error {
-	cluster, err := membership.LoadCluster(k.store.View())
+	cluster, err := clusterkeys.Load(k.store.View())
 	if err != nil {
 		return err
 	}
-	return k.issue(cluster.Authority)
+	return k.issue(cluster)
 }
 
-func (k *adminKubeconfig) issue(authority *pki.Authority) error {
-	pair, err := authority.Issue(pki.Subject{User: auth.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
+func (k *adminKubeconfig) issue(cluster clusterkeys.Cluster) error {
+	pair, err := cluster.Authority.Issue(pki.Subject{User: auth.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
 	if err != nil {
 		return err
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.save(pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.Kubeconfig(k.cfg.clientURL(), auth.AdminUser))
+	return k.save(pki.NewIdentity(pair, cluster.Trust).Kubeconfig(k.cfg.clientURL(), auth.AdminUser))
 }
 
 // run adds the contexts of new servers until ctx ends. A deleted kubeconfig stays deleted.

@@ -42,7 +42,6 @@ import (
 	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/metrics"
 	"github.com/holt-project/holt/server/overview"
-	"github.com/holt-project/holt/server/peers"
 	"github.com/holt-project/holt/server/plan"
 	"github.com/holt-project/holt/server/raftlog"
 	"github.com/holt-project/holt/server/scheduler"
@@ -100,9 +99,10 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 		join.PathCA:        http.HandlerFunc(joins.CA),
 		join.PathJoin:      http.HandlerFunc(joins.Join),
 		join.PathRenew:     http.HandlerFunc(joins.Renew),
-		join.PathMembers:   newMembers(m.kinds, m.store, m.raft, peers.Transport(m.serverTLS), cfg.Log),
+		join.PathKeys:      http.HandlerFunc(joins.Keys),
+		join.PathMembers:   newMembers(m.kinds, m.store, m.raft, m.servers(), cfg.Log),
 		join.PathStatus:    membership.Status(reporter.Own),
-		overview.Path:      reporter.Overview(site.FeedSources(), peers.Transport(m.serverTLS)),
+		overview.Path:      reporter.Overview(site.FeedSources(), m.servers()),
 		keyring.PathKeys:   m.keyring.Handler(),
 		api.PathWhy:        explain.Pods(m.state()),
 		api.PathWhyIngress: explain.Ingresses(m.state(), site.Off, site.HostClaims()),
@@ -132,7 +132,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Kinds:            m.kinds,
 		Store:            storage.New(m.store, raftlog.Timed{Log: m.log(), Committed: observed.metrics.Committed}, 0),
 		Leadership:       m.raft,
-		Auth:             auth.Requests{Tokens: users.bearers, View: m.store.View},
+		Auth:             auth.Requests{Tokens: users.bearers, View: m.store.View, ClusterID: m.clusterID},
 		Authz:            users.authz,
 		NeedsCredentials: needsCredentials(users.issuers),
 		Start:            api.Start{CaughtUp: m.raft.CaughtUp, Early: earlyPaths},
@@ -146,7 +146,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Admission:        chain,
 		Fields:           fields,
 		Agents:           c.agents,
-		Forward:          peers.Transport(m.serverTLS),
+		Forward:          m.servers(),
 		Meter:            observed.metrics.API(),
 		Audit:            observed.auditor(),
 		Log:              cfg.Log,
@@ -162,8 +162,7 @@ func newJoins(cfg *Config, state raftlog.State, pool *gossip.Pool, keys *encrypt
 	answering := func(ctx context.Context, role, name string) bool {
 		return pool.Answers(ctx, gossip.MemberName(role, name))
 	}
-	servers := func() []string { return peers.ServerURLs(state.Raft.Members()) }
-	joins := membership.NewHandler(state, answering, servers, cfg.Bind, cfg.serviceAddress(KubernetesAddress),
+	joins := membership.NewHandler(state, answering, state.Raft.Members, cfg.Bind, cfg.serviceAddress(KubernetesAddress),
 		cfg.agreed(), keys.Ring, cfg.Log)
 	joins.VirtualIP, joins.TLSSANs = cfg.VirtualIP, cfg.TLSSANs
 	return joins
@@ -186,7 +185,7 @@ func newPlans(cfg *Config, m *member, authz *auth.Authorizer, fields *managedfie
 		reg.Extend(customresources.NewCatalog(fork, webhooks).Kinds)
 		chain, err := newAdmission(cfg, reg, fork, log, newSites(cfg, reg), authz, fields, webhooks)
 		return plan.Parts{Kinds: reg, Fields: fields, Admission: chain, Authz: authz,
-			Controllers: append(workloadControllers(reg, m.authorityPEM), scheduler.New())}, err
+			Controllers: append(workloadControllers(reg), scheduler.New())}, err
 	}
 	return &plan.Handler{Store: m.store, Linearize: m.log().Linearize, Wire: wire}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/membership"
 )
 
 // certificateRenewal renews this server's certificate and the administrator's kubeconfig. It signs locally, because
@@ -33,7 +33,7 @@ func (r *certificateRenewal) run(ctx context.Context) {
 }
 
 func (r *certificateRenewal) sign(_ context.Context, csr []byte) ([]byte, error) {
-	cluster, err := membership.LoadCluster(r.store.View())
+	cluster, err := clusterkeys.Load(r.store.View())
 	if err != nil {
 		return nil, err
 	}
@@ -51,10 +51,7 @@ func (r *certificateRenewal) save(id pki.Identity) error {
 
 // matchConfig renews the certificate now if its names and addresses differ from the configured ones.
 func (r *certificateRenewal) matchConfig(ctx context.Context) error {
-	have, err := pki.ParseCertificate(r.identity.Identity().CertPEM)
-	if err != nil {
-		return err
-	}
+	have := r.identity.Certificate()
 	if want := r.cfg.subject(); slices.Equal(have.DNSNames, want.DNS) && slices.EqualFunc(have.IPAddresses, want.IPs, net.IP.Equal) {
 		return nil
 	}
@@ -71,8 +68,8 @@ func moveCertificate(ctx context.Context, c *Config, creds credentials, before n
 	if err := join.CheckOriginal(ctx, creds.Identity, c.DataDir, netip.AddrPortFrom(before, c.Port)); err != nil {
 		return creds, err
 	}
-	authority, err := storedAuthority(c, creds)
-	if errors.Is(err, consensus.ErrNotAServer) || errors.Is(err, membership.ErrNoCluster) { // its first start was cut short
+	cluster, err := storedKeys(c, creds)
+	if errors.Is(err, consensus.ErrNotAServer) || errors.Is(err, clusterkeys.ErrNoCluster) { // its first start was cut short
 		if len(c.Join) > 0 && c.Token != "" {
 			return c.joinCluster(ctx)
 		}
@@ -87,9 +84,9 @@ func moveCertificate(ctx context.Context, c *Config, creds credentials, before n
 	}
 	self := func() []consensus.Member { return []consensus.Member{{Name: c.Name, Address: c.address()}} }
 	kubeconfig := &adminKubeconfig{cfg: c, members: self}
-	renewal := &certificateRenewal{cfg: c, writeKubeconfig: func() error { return kubeconfig.issue(authority) }}
+	renewal := &certificateRenewal{cfg: c, writeKubeconfig: func() error { return kubeconfig.issue(cluster) }}
 	sign := func(_ context.Context, csr []byte) ([]byte, error) {
-		return authority.Sign(csr, c.subject(), time.Now())
+		return cluster.Authority.Sign(csr, c.subject(), time.Now())
 	}
 	if err := identity.Renew(ctx, sign, renewal.save); err != nil {
 		return creds, fmt.Errorf("the certificate for the address %s: %w", c.Bind, err)
@@ -100,23 +97,24 @@ func moveCertificate(ctx context.Context, c *Config, creds credentials, before n
 	return creds, nil
 }
 
-// storedAuthority reads the cluster's CA from the data folder, before Raft runs.
-func storedAuthority(c *Config, creds credentials) (*pki.Authority, error) {
+// storedKeys reads the CA that has signed the server's certificate from the data folder, before Raft runs.
+func storedKeys(c *Config, creds credentials) (cluster clusterkeys.Cluster, err error) {
 	if f := creds.initial; f != nil {
-		return pki.LoadAuthority(f.CACert, f.CAKey)
+		cluster.Trust = creds.Trust()
+		cluster.Authority, err = pki.LoadAuthority(f.CACert, f.CAKey)
+		return cluster, err
 	}
-	disk, err := stoppedConsensus(c, c.Name, creds.Identity, creds.ring)
+	own, err := pki.ParseCertificate(creds.CertPEM)
 	if err != nil {
-		return nil, err
+		return cluster, err
 	}
 	store := fsm.New(kinds.Builtin().Schema(), 0)
-	err = consensus.ReadState(disk, store, func(v fsm.View) bool {
-		_, err := membership.LoadCluster(v)
-		return err == nil
+	err = consensus.ReadState(stoppedConsensus(c, c.Name, creds.Identity, creds.ring), store, func(v fsm.View) bool {
+		cluster, err := clusterkeys.Load(v)
+		return err == nil && cluster.Trust.IsCurrent(own)
 	})
 	if err != nil {
-		return nil, withKeyAdvice(err, c.Keyring)
+		return cluster, withKeyAdvice(err, c.Keyring)
 	}
-	cluster, err := membership.LoadCluster(store.View())
-	return cluster.Authority, err
+	return clusterkeys.Load(store.View())
 }

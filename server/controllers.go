@@ -8,8 +8,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/acme"
 	"github.com/holt-project/holt/server/controllers/apiservice"
@@ -45,11 +45,9 @@ import (
 	"github.com/holt-project/holt/server/controllers/servicecidr"
 	"github.com/holt-project/holt/server/controllers/signing"
 	"github.com/holt-project/holt/server/controllers/statefulset"
-	"github.com/holt-project/holt/server/controllers/tokensecret"
 	"github.com/holt-project/holt/server/controllers/ttlafterfinished"
 	"github.com/holt-project/holt/server/controllers/volumeprotection"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/sites"
 )
@@ -77,11 +75,11 @@ func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Dete
 
 // workloadControllers lead from a manifest to pods. holt plan runs them on a fork of the state, so they must depend on
 // nothing but the view and the time.
-func workloadControllers(reg *kinds.Registry, authorityPEM []byte) []controllers.Controller {
+func workloadControllers(reg *kinds.Registry) []controllers.Controller {
 	return []controllers.Controller{
 		definitions.NewNaming(reg),
 		serviceaccount.New(),
-		rootca.New(authorityPEM),
+		rootca.New(),
 		resourcequota.New(namespaced(reg)),
 		deployment.New(),
 		replicaset.New(),
@@ -118,9 +116,9 @@ func serviceControllers(c *Config, site sites.Sites) []controllers.Controller {
 }
 
 // otherControllers are the controllers that fit no other list.
-func otherControllers(cfg *Config, reg *kinds.Registry, authorityPEM []byte, issuer *tokens.Authority, webhooks admission.Dynamic,
+func otherControllers(cfg *Config, reg *kinds.Registry, issuer *tokens.Authority, webhooks admission.Dynamic,
 	c *clients) []controllers.Controller {
-	return []controllers.Controller{
+	return append(keyControllers(issuer),
 		nodeipam.New(cfg.clusterCIDRs()...),
 		noderole.New(),
 		podgc.New(podgc.Threshold),
@@ -131,7 +129,6 @@ func otherControllers(cfg *Config, reg *kinds.Registry, authorityPEM []byte, iss
 		ttlafterfinished.New(),
 		horizontalpodautoscaler.New(reg, c.usage, c.customMetrics),
 		apiservice.NewAvailability(c.apiServers),
-		apiservice.NewAuthentication(authorityPEM, aggregator.AuthorityKey, aggregator.ProxyName),
 		endpointslice.New(),
 		endpoints.New(),
 		endpointslicemirroring.New(),
@@ -141,14 +138,12 @@ func otherControllers(cfg *Config, reg *kinds.Registry, authorityPEM []byte, iss
 		eventttl.New(),
 		clusterroleaggregation.New(),
 		policystatus.New(reg),
-		tokensecret.New(issuer, authorityPEM),
 		signing.New(signWithAuthority),
 		signing.NewPodRequestCleaner(),
-		rootca.NewTrustBundle(authorityPEM),
 		volumeprotection.NewClaims(),
 		volumeprotection.NewVolumes(),
 		volumeprotection.NewAttributes(),
-	}
+	)
 }
 
 // namespaced lists the resources of r that are in namespaces, and one name that stands for all custom resources.
@@ -164,7 +159,7 @@ func namespaced(r *kinds.Registry) []string {
 
 // signWithAuthority signs with the key of the cluster's CA, which it reads from the view.
 func signWithAuthority(v fsm.View, template *x509.Certificate, public any) ([]byte, error) {
-	cluster, err := membership.LoadCluster(v)
+	cluster, err := clusterkeys.Load(v)
 	if err != nil {
 		return nil, err
 	}

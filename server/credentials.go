@@ -2,15 +2,16 @@ package server
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
@@ -27,7 +28,7 @@ const joinRetry = time.Second
 // credentials are a server's certificate and keys.
 type credentials struct {
 	pki.Identity
-	gossipKey []byte
+	gossipKeys [][]byte
 	// ring has the keys that encrypt the disk.
 	ring encryption.Ring
 	// initial is set on the first server until its content is known to be in the store.
@@ -66,7 +67,7 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 		return credentials{}, err
 	}
 	f, err := c.loadInitialCluster(ring)
-	creds := credentials{id, key, ring, f}
+	creds := credentials{id, slices.Collect(slices.Chunk(key, gossip.KeySize)), ring, f}
 	if before := join.Address(id); err == nil && before != c.Bind {
 		return moveCertificate(ctx, c, creds, before)
 	}
@@ -89,7 +90,7 @@ func (c *Config) joinCluster(ctx context.Context) (credentials, error) {
 		return credentials{}, fmt.Errorf("the token is for a node of the role %s: a server needs one of: holt token create --role server", token.Role)
 	}
 	for {
-		id, grant, err := join.Join(ctx, c.Join, token, c.Name, c.Bind.String())
+		id, grant, err := join.Join(ctx, c.Join, join.Applicant{Token: token, Name: c.Name, Address: c.Bind.String()})
 		if err == nil {
 			c.setRanges(grant.Cluster)
 			return c.saveGrant(id, grant)
@@ -116,7 +117,7 @@ func (c *Config) saveGrant(id pki.Identity, grant join.Grant) (credentials, erro
 	if err != nil {
 		return credentials{}, err
 	}
-	return credentials{Identity: id, gossipKey: grant.GossipKey, ring: ring}, c.saveCredentials(id, grant.GossipKey)
+	return credentials{Identity: id, gossipKeys: grant.GossipKeys(), ring: ring}, c.saveCredentials(id, grant.GossipKeys())
 }
 
 // createCluster makes the credentials of a new cluster.
@@ -125,10 +126,7 @@ func (c *Config) createCluster(now time.Time) (credentials, error) {
 	if err != nil {
 		return credentials{}, err
 	}
-	f := &bootstrap.Secrets{CACert: authority.CertPEM, CAKey: authority.KeyPEM, GossipKey: make([]byte, 32)}
-	if _, err := rand.Read(f.GossipKey); err != nil {
-		return credentials{}, err
-	}
+	f := &bootstrap.Secrets{CACert: authority.CertPEM, CAKey: authority.KeyPEM, GossipKey: gossip.NewKey()}
 	fingerprint, err := pki.Fingerprint(authority.CertPEM)
 	if err != nil {
 		return credentials{}, err
@@ -156,14 +154,20 @@ func (c *Config) createCluster(now time.Time) (credentials, error) {
 	if err := c.saveInitialCluster(f, ring); err != nil {
 		return credentials{}, err
 	}
-	return credentials{id, f.GossipKey, ring, f}, c.saveCredentials(id, f.GossipKey)
+	keys := [][]byte{f.GossipKey}
+	return credentials{id, keys, ring, f}, c.saveCredentials(id, keys)
 }
 
-func (c *Config) saveCredentials(id pki.Identity, gossipKey []byte) error {
+// saveGossipKeys writes the keys one after the other. There are two only during a rotation.
+func (c *Config) saveGossipKeys(keys [][]byte) error {
+	return datadir.WriteFile(c.path(gossipKeyFile), slices.Concat(keys...))
+}
+
+func (c *Config) saveCredentials(id pki.Identity, gossipKeys [][]byte) error {
 	if err := os.MkdirAll(c.DataDir, 0o700); err != nil {
 		return err
 	}
-	if err := datadir.WriteFile(c.path(gossipKeyFile), gossipKey); err != nil {
+	if err := c.saveGossipKeys(gossipKeys); err != nil {
 		return err
 	}
 	data, err := json.Marshal(c.agreed())

@@ -48,7 +48,7 @@ func report(t *testing.T, cl *client.Client) keyring.Report {
 	return r
 }
 
-func rotate(t *testing.T, cl *client.Client) string {
+func rotateRing(t *testing.T, cl *client.Client) string {
 	t.Helper()
 	var r keyring.Rotation
 	if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathKeys}, &r); err != nil {
@@ -140,7 +140,7 @@ func TestKeysRotate(t *testing.T) {
 	}
 
 	stops[1]()
-	second := rotate(t, cl)
+	second := rotateRing(t, cl)
 	settled(t, cl, 2, second)
 	if err := drop(ctx, cl, first); !apierrors.IsConflict(err) || !strings.Contains(err.Error(), "server s2 cannot be asked") {
 		t.Errorf("while a server is down: %v", err)
@@ -277,7 +277,7 @@ func TestLostKeysAreListedNoMore(t *testing.T) {
 			return len(r.Keys) == 1 && r.Keys[0].ID == own
 		})
 	}
-	next := rotate(t, cl)
+	next := rotateRing(t, cl)
 	settled(t, cl, 1, next)
 	if err := cl.Delete(ctx, secrets, "kube-system", "holt-keyring", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)

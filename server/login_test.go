@@ -1,12 +1,15 @@
 package server_test
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -99,13 +102,13 @@ func TestRevokedTokenAdmitsNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := join.Join(t.Context(), admin.Servers(), token, "a", c.Bind.String()); err != nil {
+	if _, _, err := join.Join(t.Context(), admin.Servers(), join.Applicant{Token: token, Name: "a", Address: c.Bind.String()}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := membership.RevokeToken(t.Context(), admin, token.ID); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := join.Join(t.Context(), admin.Servers(), token, "b", c.Bind.String()); err == nil || !strings.Contains(err.Error(), "not valid") {
+	if _, _, err := join.Join(t.Context(), admin.Servers(), join.Applicant{Token: token, Name: "b", Address: c.Bind.String()}); err == nil || !strings.Contains(err.Error(), "not valid") {
 		t.Errorf("joining with a revoked token: %v", err)
 	}
 	if left, err := membership.ListTokens(t.Context(), admin); err != nil || len(left) != 1 || left[0].Role != pki.RoleServer {
@@ -118,7 +121,7 @@ func joinAgent(t *testing.T, c server.Config, name string) (pki.Identity, error)
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, _, err := join.Join(t.Context(), api(t, c).Servers(), token, name, c.Bind.String())
+	id, _, err := join.Join(t.Context(), api(t, c).Servers(), join.Applicant{Token: token, Name: name, Address: c.Bind.String()})
 	return id, err
 }
 
@@ -146,9 +149,17 @@ func TestRevokedNodeStaysOut(t *testing.T) {
 	must(node.Do(t.Context(), renew, nil))
 	_, err = backup.NewClient(admin).Save(t.Context(), file, false, false)
 	must(err)
+	watching, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	watch, err := node.Stream(watching, client.Request{Method: http.MethodGet, Path: "/api/v1/services", Query: "watch=1"})
+	must(err)
+	defer watch.Close()
 
 	for _, user := range []string{"system:node:stolen", "system:node:stolen", auth.AdminUser} {
 		must(membership.RevokeCertificates(t.Context(), admin, user))
+	}
+	if _, _ = io.Copy(io.Discard, watch); watching.Err() != nil {
+		t.Error("the watch goes on")
 	}
 	_, err = backup.NewClient(admin).Restore(t.Context(), file, encryption.Ring{})
 	must(err)

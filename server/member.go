@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"time"
 
@@ -33,14 +34,13 @@ const closeTimeout = 5 * time.Second
 
 // member holds the parts that make a server a member of its cluster and keep its state. No field changes after openMember.
 type member struct {
-	// identity holds the current certificate. serverTLS dials servers with it, and peerTLS dials servers and agents.
-	identity           *pki.Holder
-	serverTLS, peerTLS *tls.Config
-	authorityPEM       []byte
-	port               *listener.Listener
-	kinds              *kinds.Registry
-	store              *fsm.Store
-	raft               *consensus.Server
+	// identity holds the current certificate and CAs. clusterID stays the same when they change.
+	identity  *pki.Holder
+	clusterID string
+	port      *listener.Listener
+	kinds     *kinds.Registry
+	store     *fsm.Store
+	raft      *consensus.Server
 	// keys encrypt the Raft log and snapshots. keyring rotates them.
 	keys    *encryption.Holder
 	keyring *keyring.Manager
@@ -56,30 +56,15 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 	if err != nil {
 		return nil, err
 	}
-	listenTLS, err := identity.ServerTLS()
+	port, err := listener.Open(cfg.address(), identity.ServerTLS(listener.Protocols...), identity.ClientTLS, isServer, cfg.Log)
 	if err != nil {
 		return nil, err
 	}
-	serverTLS, err := identity.ClientTLS()
-	if err != nil {
-		return nil, err
-	}
-	peerTLS, err := identity.PeerTLS()
-	if err != nil {
-		return nil, err
-	}
-	port, err := listener.Open(cfg.address(), listenTLS, serverTLS, isServer, cfg.Log)
-	if err != nil {
-		return nil, err
-	}
-	cluster, err := pki.Fingerprint(creds.AuthorityPEM)
-	if err != nil {
-		return nil, errors.Join(err, port.Close())
-	}
+	cluster := creds.Trust().ClusterID()
 	opened := answerWhileOpening(port, api.Config{NeedsCredentials: needsCredentials(issuers), Log: cfg.Log})
 	raft, err := consensus.Open(consensus.Config{
 		Name: cfg.Name, Address: cfg.address(), Cluster: cluster, DataDir: cfg.path(raftDir),
-		Transport: port.Streams(), Bootstrap: creds.initial != nil, Keys: keys, Log: cfg.Log,
+		Transport: port.Streams(), Bootstrap: creds.initial != nil, Keys: keys, Needs: neededFeatures, Log: cfg.Log,
 		Timing: consensus.Timing{Heartbeat: cfg.HeartbeatTimeout, Election: cfg.ElectionTimeout},
 	}, store)
 	opened()
@@ -90,20 +75,23 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 		return nil, errors.Join(withKeyAdvice(err, cfg.Keyring), port.Close())
 	}
 	rotation := keyring.New(keyring.Config{Name: cfg.Name, Path: cfg.Keyring, Keys: keys, Store: store, Cluster: raft,
-		Disk: raft, Encode: reg.ByStore("secrets").Encode, Transport: peers.Transport(serverTLS), Log: cfg.Log})
+		Disk: raft, Encode: reg.ByStore("secrets").Encode, Transport: peers.Transport(identity.ClientTLS), Log: cfg.Log})
 	pool, err := gossip.Start(gossip.Config{Name: gossip.MemberName(pki.RoleServer, cfg.Name), Address: cfg.Bind.String(),
-		Port: int(cfg.GossipPort), Key: creds.gossipKey}, cfg.Log)
+		Port: int(cfg.GossipPort), Keys: creds.gossipKeys}, cfg.Log)
 	if err != nil {
 		err = fmt.Errorf("%w; if an agent on this machine has the port, add %s to its --join and restart it", err, cfg.url())
 		return nil, errors.Join(err, raft.Close(context.Background()), port.Close())
 	}
-	backups, err := newBackups(cfg, cluster, store, raft, keys, serverTLS, meters)
+	backups, err := newBackups(cfg, cluster, store, raft, keys, peers.Transport(identity.ClientTLS), meters)
 	if err != nil {
 		return nil, errors.Join(err, pool.Close(), raft.Close(context.Background()), port.Close())
 	}
-	return &member{identity: identity, serverTLS: serverTLS, peerTLS: peerTLS, authorityPEM: creds.AuthorityPEM, port: port,
+	return &member{identity: identity, clusterID: cluster, port: port,
 		kinds: reg, store: store, raft: raft, keys: keys, keyring: rotation, gossip: pool, backups: backups}, nil
 }
+
+// servers returns a new transport to the other servers.
+func (m *member) servers() http.RoundTripper { return peers.Transport(m.identity.ClientTLS) }
 
 func (m *member) log() raftlog.Log { return raftlog.Log{Raft: m.raft} }
 
@@ -144,9 +132,9 @@ func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
 	}
 }
 
-// newBackups wires the backups of a server. cluster is the fingerprint of the cluster's CA.
+// newBackups wires the backups of a server. cluster is the cluster's ID.
 func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.Server, keys *encryption.Holder,
-	serverTLS *tls.Config, meters *metrics.Set) (backup.Service, error) {
+	servers http.RoundTripper, meters *metrics.Set) (backup.Service, error) {
 	here := backup.Header{
 		Cluster: cluster, Server: cfg.Name, Holt: cfg.Version, Kubernetes: api.DefaultVersion.GitVersion,
 		ClusterCIDR: cfg.clusterCIDRs().String(), ServiceCIDR: cfg.serviceCIDRs().String(),
@@ -172,7 +160,7 @@ func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.S
 	}
 	return backup.Service{Store: store, Handler: &backup.Handler{
 		Saver: saver, Restorer: restorer, Schedule: schedule,
-		Forwarder: admin.Forwarder{Leader: raft.Leader, Transport: peers.Transport(serverTLS)}, Allow: admin.Allowed, Log: cfg.Log,
+		Forwarder: admin.Forwarder{Leader: raft.Leader, Transport: servers}, Allow: admin.Allowed, Log: cfg.Log,
 	}}, nil
 }
 

@@ -79,11 +79,7 @@ func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error
 	if err != nil {
 		return nil, me, err
 	}
-	disk, err := stoppedConsensus(c, name, id, ring)
-	if err != nil {
-		return nil, me, err
-	}
-	s, err := consensus.OpenSurvivor(disk)
+	s, err := consensus.OpenSurvivor(stoppedConsensus(c, name, id, ring))
 	if err != nil {
 		return nil, me, fmt.Errorf("%s: %w", c.DataDir, withKeyAdvice(err, c.Keyring))
 	}
@@ -97,9 +93,8 @@ func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error
 }
 
 // stoppedConsensus describes the Raft storage of a server that does not run.
-func stoppedConsensus(c *Config, name string, id pki.Identity, ring encryption.Ring) (consensus.Config, error) {
-	fingerprint, err := pki.Fingerprint(id.AuthorityPEM)
-	return consensus.Config{Name: name, Cluster: fingerprint, DataDir: c.path(raftDir), Keys: encryption.NewHolder(ring), Log: c.Log}, err
+func stoppedConsensus(c *Config, name string, id pki.Identity, ring encryption.Ring) consensus.Config {
+	return consensus.Config{Name: name, Cluster: id.Trust().ClusterID(), DataDir: c.path(raftDir), Keys: encryption.NewHolder(ring), Log: c.Log}
 }
 
 // withKeyAdvice adds the next step to the error of a missing key.

@@ -26,10 +26,10 @@ import (
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/bootstrap"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/membership"
 )
 
 const (
@@ -143,7 +143,7 @@ type restore struct {
 	cfg      *Config
 	kinds    *kinds.Registry
 	store    *fsm.Store
-	cluster  membership.Cluster
+	cluster  clusterkeys.Cluster
 	identity pki.Identity
 }
 
@@ -155,11 +155,11 @@ func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring
 	if err := f.Load(ctx, r.store, keys, api.DefaultVersion.GitVersion, []fsm.Selection{bootstrap.KeyListing}, floor); err != nil {
 		return err
 	}
-	if r.cluster, err = membership.LoadCluster(r.store.View()); err != nil {
+	if r.cluster, err = clusterkeys.Load(r.store.View()); err != nil {
 		return fmt.Errorf("the backup has no usable CA (%w): start a new cluster, and use holt snapshot restore", err)
 	}
-	r.identity.AuthorityPEM = r.cluster.Authority.CertPEM
-	r.identity.Pair, err = r.cluster.Authority.Issue(r.cfg.subject(), time.Now())
+	pair, err := r.cluster.Authority.Issue(r.cfg.subject(), time.Now())
+	r.identity = pki.NewIdentity(pair, r.cluster.Trust)
 	return err
 }
 
@@ -210,15 +210,11 @@ func (r *restore) write(keys encryption.Ring) error {
 	if err := r.adapt(keyring.ListingOf(ring).Marked(keyring.Marks{Exported: keys.IDs()})); err != nil {
 		return err
 	}
-	fingerprint, err := pki.Fingerprint(r.identity.AuthorityPEM)
-	if err != nil {
-		return err
-	}
-	if err := consensus.Seed(consensus.Config{Name: c.Name, Address: c.address(), Cluster: fingerprint, DataDir: unfinished,
+	if err := consensus.Seed(consensus.Config{Name: c.Name, Address: c.address(), Cluster: r.cluster.Trust.ClusterID(), DataDir: unfinished,
 		Keys: encryption.NewHolder(ring), Log: c.Log}, r.store.View()); err != nil {
 		return err
 	}
-	if err := c.saveCredentials(r.identity, r.cluster.GossipKey); err != nil {
+	if err := c.saveCredentials(r.identity, r.cluster.Gossip); err != nil {
 		return err
 	}
 	if err := os.Remove(c.path(kubeconfigFile)); err != nil && !errors.Is(err, fs.ErrNotExist) { // the first start writes it

@@ -48,7 +48,7 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 	testkit.Must(t, cl.Create(ctx, configMaps, note("kept")))
 	file, _ := saved(t, cl)
 	testkit.Must(t, cl.Create(ctx, configMaps, note("later")))
-	newest := rotate(t, cl)
+	newest := rotateRing(t, cl)
 	settled(t, cl, 2, newest)
 	keys, lastSeen := ringOf(t, first), statusOf(t, first).Revision
 
@@ -172,7 +172,7 @@ func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
 		mark := func(m keyring.Marks) {
 			testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathMarks, Query: m.Query()}, nil))
 		}
-		for _, key := range []func() string{ringOf(t, c).Primary, func() string { return rotate(t, cl) }} {
+		for _, key := range []func() string{ringOf(t, c).Primary, func() string { return rotateRing(t, cl) }} {
 			ids := []string{key()}
 			want("with a new key", c.SnapshotS3 != "")
 			mark(keyring.Marks{Saved: ids})

@@ -26,6 +26,7 @@ import (
 	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/metrics"
 	"github.com/holt-project/holt/server/peers"
+	"github.com/holt-project/holt/server/rotation"
 	"github.com/holt-project/holt/server/serviceclient"
 	"github.com/holt-project/holt/server/sites"
 	"github.com/holt-project/holt/server/sites/sitefeed"
@@ -103,8 +104,12 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Holder: virtualIP, VirtualIP: cfg.VirtualIP, Log: cfg.Log})
 	plans := newPlans(cfg, m, users.authz, fields, c.services)
 	upgrader := upgrades.Handler(upgrades.Config{Process: cfg.Upgrades, Version: cfg.Version, Store: m.store, Raft: m.raft,
-		Agents: c.agents, TLS: m.peerTLS, GossipKey: creds.gossipKey, Log: cfg.Log})
+		Agents: c.agents, TLS: m.identity.PeerTLS, Log: cfg.Log})
 	own := newRoutes(cfg, m, site, siteFeed, reporter, plans, upgrader, observed.metrics.Handler(cfg.Log), users.tokens)
+	kubeconfig := &adminKubeconfig{cfg: cfg, store: m.store, members: m.raft.Members}
+	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
+	follower := newFollower(cfg, m, renewal)
+	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -117,10 +122,8 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, ServiceCIDRs: cfg.serviceCIDRs(),
 		ServiceIP: cfg.serviceAddress(KubernetesAddress), Port: int32(cfg.Port), Log: cfg.Log}, creds.initial)
 	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics.Loops())
-	kubeconfig := &adminKubeconfig{cfg: cfg, store: m.store, members: m.raft.Members}
-	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
 	joiner := &membership.Joiner{Name: cfg.Name, Address: cfg.address(), DataDir: cfg.DataDir, Join: cfg.Join,
-		Store: m.store, Raft: m.raft, TLS: m.serverTLS, UpdateCertificate: renewal.matchConfig,
+		Store: m.store, Raft: m.raft, TLS: m.identity.ClientTLS, UpdateCertificate: renewal.matchConfig,
 		WriteFiles: func() error { return writeAdminFiles(cfg, m.store, boot, kubeconfig) }, Ready: cfg.Ready, Log: cfg.Log}
 	gossipPeers := func() []string { return peers.GossipAddresses(m.raft.Members(), m.store.View(), cfg.GossipPort) }
 
@@ -136,7 +139,8 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		customKinds.Run,
 		memory.New().Run,
 	}
-	onceReady := []service{m.backups.Run, renewal.run, kubeconfig.run, competeFor(ctx, virtualIP, m.raft, cfg.GossipPort)}
+	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run,
+		competeFor(ctx, virtualIP, m.raft, cfg.GossipPort)}
 	return runServices(ctx, m, web, joiner, atOnce, onceReady, cfg.Log)
 }
 
@@ -209,7 +213,7 @@ type clients struct {
 
 func newClients(m *member, log *slog.Logger) *clients {
 	agentPool := peers.NewAgentPool(m.gossip, m.raft)
-	agents := &peers.Agents{Transport: peers.Transport(m.peerTLS)}
+	agents := &peers.Agents{Transport: peers.Transport(m.identity.PeerTLS)}
 	services := serviceclient.New(m.store.View, agents)
 	apiServers := aggregator.New(m.store, m.kinds, services, log)
 	return &clients{agentPool, agents, services, apiServers, horizontalpodautoscaler.NewFetcher(apiServers),

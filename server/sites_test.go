@@ -41,11 +41,9 @@ func allSucceed(t *testing.T, errs ...error) {
 func joinSiteNode(t *testing.T, c server.Config, servers []string) *client.Client {
 	token, err := pki.ParseToken(readToken(t, c, "agent-token"))
 	allSucceed(t, err)
-	id, _, err := join.Join(t.Context(), servers, token, "n1", c.Bind.String())
+	id, _, err := join.Join(t.Context(), servers, join.Applicant{Token: token, Name: "n1", Address: c.Bind.String()})
 	allSucceed(t, err)
-	holder, err := pki.NewHolder(id)
-	allSucceed(t, err)
-	tls, err := holder.ClientTLS()
+	tls, err := id.ClientTLS()
 	allSucceed(t, err)
 	node, err := client.New(servers, tls, "test")
 	allSucceed(t, err)

@@ -26,23 +26,17 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 	if err != nil {
 		return id, err
 	}
-	tls, err := id.ClientTLS()
-	if err != nil {
-		return id, err
-	}
-	api, err := client.New(servers, tls, c.UserAgent)
+	api, err := client.New(servers, holder.ClientTLS(), c.UserAgent)
 	if err != nil {
 		return id, err
 	}
 	defer api.Close()
-	sign := func(ctx context.Context, csr []byte) ([]byte, error) {
-		return renewed(ctx, api, csr, url.Values{join.RenewAddress: {c.NodeIP.String()}})
-	}
+	sign := signer(api, url.Values{join.RenewAddress: {c.NodeIP.String()}})
 	save := func(next pki.Identity) error {
 		if join.Address(next) != c.NodeIP {
 			return errors.New("the server is too old to change a node's address: upgrade the servers")
 		}
-		return next.Save(c.data(identityDir))
+		return c.saveIdentity(next)
 	}
 	for warned := (time.Time{}); ; {
 		err := holder.Renew(ctx, sign, save)

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net/http"
 	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
@@ -47,9 +47,17 @@ func (c *Config) data(name string) string { return filepath.Join(c.DataDir, name
 // Identity is the node's current certificate and its grant.
 type Identity struct {
 	*pki.Holder
-	// Grant is as it was at the start. SaveServers does not change it.
+	// Grant is as it was at the start.
 	Grant join.Grant
 	cfg   Config
+
+	// following is held while keys are fetched and applied. It guards revision and useGossipKeys.
+	following     sync.Mutex
+	revision      uint64
+	useGossipKeys []func([][]byte) error
+
+	mu     sync.Mutex
+	stored join.Grant // as in the data folder; guarded by mu
 }
 
 // Open reads the identity from the data folder, or joins the cluster. If it needs a server, it waits until ctx ends.
@@ -62,49 +70,57 @@ func Open(ctx context.Context, c Config) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Identity{holder, grant, c}, nil
+	return &Identity{Holder: holder, Grant: grant, cfg: c, stored: grant}, nil
 }
 
 // NewClient returns a client with the node's current certificate. It knows the servers of the grant and of Config.Join.
 func (i *Identity) NewClient() (*client.Client, error) {
-	tls, err := i.ClientTLS()
-	if err != nil {
-		return nil, err
-	}
-	return client.New(slices.Concat(i.Grant.Servers, i.cfg.Join), tls, i.cfg.UserAgent)
+	return client.NewFollowing(slices.Concat(i.Grant.Servers, i.cfg.Join), i.ClientTLS, i.cfg.UserAgent)
 }
 
 // KeepRenewed renews and saves the certificate before it expires, until ctx ends.
 func (i *Identity) KeepRenewed(ctx context.Context, api *client.Client) {
-	sign := func(ctx context.Context, csr []byte) ([]byte, error) { return renewed(ctx, api, csr, nil) }
-	i.Keep(ctx, sign, func(id pki.Identity) error { return id.Save(i.cfg.data(identityDir)) }, i.cfg.Log)
+	i.Keep(ctx, signer(api, nil), i.cfg.saveIdentity, i.cfg.Log)
 }
 
 // SaveServers replaces the servers in the stored grant, for the next start.
 func (i *Identity) SaveServers(urls []string) error {
-	g := i.Grant
-	g.Servers = urls
-	return i.cfg.saveGrant(g)
+	return i.updateGrant(func(g *join.Grant) { g.Servers = urls })
+}
+
+func (i *Identity) updateGrant(change func(*join.Grant)) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	g := i.stored
+	change(&g)
+	err := i.cfg.saveGrant(g)
+	if err == nil {
+		i.stored = g
+	}
+	return err
 }
 
 func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, error) {
 	id, err := pki.LoadIdentity(c.data(identityDir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return c.joinCluster(ctx)
+		return c.joinCluster(ctx, nil)
 	}
 	var g join.Grant
 	if err != nil {
 		return id, g, fmt.Errorf("the node's certificate: %w", err)
 	}
 	mine := join.Member{Role: "agent", Prefix: nodePrefix, Name: c.Name}
-	if err := mine.Owns(id, c.DataDir, c.Token); err != nil {
+	switch err := mine.Owns(id, c.DataDir, c.Token); {
+	case errors.Is(err, join.ErrOtherCluster) && join.KnowsCluster(ctx, c.Join, id): // the node has missed a rotation of the CA
+		return c.joinCluster(ctx, &id)
+	case err != nil:
 		return id, g, err
 	}
 	switch ended, err := id.Ended(time.Now()); {
 	case err != nil:
 		return id, g, fmt.Errorf("the node's certificate: %w", err)
 	case ended && c.Token != "":
-		return c.joinCluster(ctx)
+		return c.joinCluster(ctx, &id)
 	case ended:
 		return id, g, errors.New("the node's certificate has ended while it was off: start it once with a new token, " +
 			"of: holt token create --role agent")
@@ -123,7 +139,8 @@ func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, erro
 	return id, g, err
 }
 
-func (c *Config) joinCluster(ctx context.Context) (pki.Identity, join.Grant, error) {
+// joinCluster joins with the token. earlier is nil unless the node has joined before.
+func (c *Config) joinCluster(ctx context.Context, earlier *pki.Identity) (pki.Identity, join.Grant, error) {
 	token, err := pki.ParseToken(c.Token)
 	if err != nil {
 		return pki.Identity{}, join.Grant{}, err
@@ -132,8 +149,15 @@ func (c *Config) joinCluster(ctx context.Context) (pki.Identity, join.Grant, err
 		return pki.Identity{}, join.Grant{}, fmt.Errorf(
 			"the token is for a node of the role %s: an agent needs one of: holt token create --role agent", token.Role)
 	}
+	me := join.Applicant{Token: token, Name: c.Name, Address: c.NodeIP.String()}
+	if earlier != nil {
+		me.Earlier = &earlier.Pair
+	}
 	for {
-		id, g, err := join.Join(ctx, c.Join, token, c.Name, c.NodeIP.String())
+		id, g, err := join.Join(ctx, c.Join, me)
+		if err == nil && earlier != nil && id.Trust().ClusterID() != earlier.Trust().ClusterID() {
+			return id, g, fmt.Errorf("the data folder %s %w: choose another folder with --data-dir", c.DataDir, join.ErrOtherCluster)
+		}
 		if err == nil {
 			return id, g, c.save(id, g)
 		}
@@ -147,12 +171,9 @@ func (c *Config) joinCluster(ctx context.Context) (pki.Identity, join.Grant, err
 	}
 }
 
-// renewed asks any server to sign the request. The server authenticates the node by its current certificate.
-func renewed(ctx context.Context, c *client.Client, csr []byte, query url.Values) ([]byte, error) {
-	var answer join.Renewal
-	err := c.Do(ctx, client.Request{Method: http.MethodPost, Path: join.PathRenew, Query: query.Encode(), Body: csr,
-		ContentType: "application/x-pem-file"}, &answer)
-	return answer.Certificate, err
+// signer asks any server to sign a request. The server authenticates the node by its current certificate.
+func signer(c *client.Client, query url.Values) pki.Signer {
+	return func(ctx context.Context, csr []byte) ([]byte, error) { return join.Renew(ctx, c, csr, query) }
 }
 
 // save writes the certificate last, because it marks the join as complete.
@@ -163,8 +184,10 @@ func (c *Config) save(id pki.Identity, g join.Grant) error {
 	if err := c.saveGrant(g); err != nil {
 		return err
 	}
-	return id.Save(c.data(identityDir))
+	return c.saveIdentity(id)
 }
+
+func (c *Config) saveIdentity(id pki.Identity) error { return id.Save(c.data(identityDir)) }
 
 func (c *Config) saveGrant(g join.Grant) error {
 	data, err := json.Marshal(g)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -45,6 +46,8 @@ type Manager struct {
 	users ranges
 	// cgroups are the groups above the pods.
 	cgroups *nodeCgroups
+	// refresh is the revision of the last RefreshVolumes.
+	refresh atomic.Uint64
 
 	mu      sync.Mutex
 	workers map[types.UID]*worker // guarded by mu

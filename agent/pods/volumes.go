@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -45,11 +46,20 @@ type volumeKeeper struct {
 	// next is when they are looked at again, and shown the pod that they were last made for.
 	next  time.Time
 	shown *corev1.Pod
+	// refresh is the revision that the manager asks for. refreshing is the revision of the last attempt, and refreshed that of
+	// the last attempt without an error. Any goroutine may read refreshed.
+	refresh    *atomic.Uint64
+	refreshing uint64
+	refreshed  atomic.Uint64
 }
 
 // keep makes the volumes if they are not there, or brings them up to date when it is time or the pod has changed. It says
 // when it must be called again.
 func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
+	if wanted := k.refresh.Load(); wanted != k.refreshing {
+		k.refreshing, k.next = wanted, time.Now()
+		k.set.ForgetTokens()
+	}
 	if k.places == nil || !sameFields(k.shown, pod) || !k.next.IsZero() && !time.Now().Before(k.next) {
 		if err := k.make(ctx, pod); err != nil {
 			return 0, err
@@ -79,6 +89,9 @@ func (k *volumeKeeper) make(ctx context.Context, pod *corev1.Pod) error {
 	case err != nil:
 		k.state.log.Warn("volumes stay as they were", "error", err)
 		made.Next = time.Now().Add(k.cfg.Timing.RetryMax)
+	}
+	if err == nil {
+		k.refreshed.Store(k.refreshing)
 	}
 	k.places, k.next, k.shown = made.Places, made.Next, pod
 	return nil

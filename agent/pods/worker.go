@@ -51,7 +51,8 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 	retry := backoff{first: m.cfg.Timing.Retry, most: m.cfg.Timing.RetryMax}
 	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}, deadline: loadShimDeadline(state.runs, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
-	volumes := &volumeKeeper{state: state, cfg: &m.cfg, set: volume.New(box.files.volumes(), m.parts.Sources, m.parts.Certificates)}
+	volumes := &volumeKeeper{state: state, cfg: &m.cfg, refresh: &m.refresh,
+		set: volume.New(box.files.volumes(), m.parts.Sources, m.parts.Certificates)}
 	writer := &statusWriter{cluster: m.parts.Cluster, log: log, settled: state.wakeUp, kick: make(chan struct{}, 1), retry: retry}
 	images := &puller{
 		images: m.parts.Images, timing: m.cfg.Timing, auth: pullSecrets(m.parts.Sources, log),

@@ -67,7 +67,7 @@ func newHost(t *testing.T, ns *nstest.NS, number int, change func(*proxy.Config)
 	cfg := proxy.Config{
 		Node: node.Name, NodeIPs: dualstack.NodeAddrs(node), PodCIDRs: dualstack.PodSubnets(node),
 		ClusterCIDRs: dualstack.Prefixes{netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("fd42::/56")},
-		Nodes:        allNodes, Secret: []byte(secret), Loops: 2, Enter: ns.Do,
+		Nodes:        allNodes, Secrets: [][]byte{[]byte(secret)}, Loops: 2, Enter: ns.Do,
 	}
 	h := &host{NS: ns, name: cfg.Node, ip: cfg.NodeIPs[0], cfg: cfg}
 	h.Address(t, "up0", netip.PrefixFrom(cfg.NodeIPs[1], 64))

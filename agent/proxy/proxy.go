@@ -53,8 +53,8 @@ type Config struct {
 	ServiceRanges func() dualstack.Prefixes
 	// Nodes returns all nodes. See UpdateTopology. It may be nil.
 	Nodes func() []*corev1.Node
-	// Secret is known to the cluster's machines only. Without it the proxy has no tunnels.
-	Secret []byte
+	// Secrets are known to the cluster's machines only. Without any the proxy has no tunnels. See SetSecrets.
+	Secrets [][]byte
 	// Interceptor is required.
 	Interceptor Interceptor
 	// Translate gets all SCTP routes at the first Update, and after each change of one. It may be nil.
@@ -152,12 +152,13 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 		cfg:      cfg,
 		table:    table{cfg: &p.cfg, routes: map[destination][]*route{}, nat: natRoutes{cfg: &p.cfg, routes: map[destination]*route{}}},
 		dialer:   dialer{cfg: &p.cfg, table: &p.table},
-		tunnels:  tunnels{cfg: &p.cfg, dialer: &p.dialer, key: tunnelKey(cfg.Secret), probes: p.newHandlers(ctx, maxProbes), log: log},
+		tunnels:  tunnels{cfg: &p.cfg, dialer: &p.dialer, probes: p.newHandlers(ctx, maxProbes), log: log},
 		failures: failures{until: map[destination]time.Duration{}},
 		limiter:  limiter{limit: int64(cfg.MaxConns), log: &p.warnings},
 		warnings: throttledLog{log: log},
 		resumed:  make(chan struct{}),
 	}
+	p.SetSecrets(cfg.Secrets)
 	p.tunnels.stats.name.Name = "(tunnel)"
 	p.inheritedStats = map[types.NamespacedName]*stats{p.tunnels.stats.name: &p.tunnels.stats}
 	p.inheritedAffinities = value(cfg.Inherited).Affinities
@@ -187,7 +188,7 @@ func (p *Proxy) fixedRoutes(ctx context.Context) []*route {
 			&route{to: destination{tcp, p.cfg.DNSAddr}, kind: dnsRoute, stats: &stats{}, serve: p.newHandlers(ctx, maxDNSConns).of(p.cfg.DNS.ServeConn)},
 			&route{to: destination{udp, p.cfg.DNSAddr}, kind: dnsRoute, stats: &stats{}})
 	}
-	if len(p.cfg.Secret) == 0 {
+	if len(p.cfg.Secrets) == 0 {
 		return routes
 	}
 	for _, subnet := range p.cfg.PodCIDRs {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +46,17 @@ func sign(key, message []byte) []byte {
 
 func tunnelKey(secret []byte) []byte { return sign(secret, []byte("holt proxy tunnel v1")) }
 
-// TunnelID is equal for proxies with the same protocol and Config.Secret. It does not reveal the secret.
+// SetSecrets replaces Config.Secrets. The first secret signs the headers of tunnels, and all secrets verify.
+func (p *Proxy) SetSecrets(secrets [][]byte) {
+	var keys [][]byte
+	for _, secret := range secrets {
+		keys = append(keys, tunnelKey(secret))
+	}
+	p.tunnels.keys.Store(&keys)
+}
+
+// TunnelID does not reveal the secret. Proxies of release v0.2.0 use only the exits with their own ID. Later proxies use
+// all exits, because the secret changes in a rotation.
 func TunnelID(secret []byte) string { return hex.EncodeToString(sign(tunnelKey(secret), nil)[:8]) }
 
 // tunnelEnd returns where the node with this pod subnet accepts tunnels.
@@ -57,7 +68,7 @@ func tunnelEnd(proto protocol, subnet netip.Prefix) destination {
 type tunnels struct {
 	cfg    *Config
 	dialer *dialer
-	key    []byte
+	keys   atomic.Pointer[[][]byte]
 	probes *handlers
 	log    *slog.Logger
 	stats  stats // of this node as an exit
@@ -74,9 +85,9 @@ type exit struct {
 
 // setNodes must not be called concurrently.
 func (t *tunnels) setNodes(nodes []*corev1.Node) {
-	id, old, exits := TunnelID(t.cfg.Secret), value(t.exits.Load()), map[destination]*exit{}
+	old, exits := value(t.exits.Load()), map[destination]*exit{}
 	for _, n := range nodes {
-		if n.Name == t.cfg.Node || n.Annotations[TunnelAnnotation] != id {
+		if n.Name == t.cfg.Node || n.Annotations[TunnelAnnotation] == "" || len(t.cfg.Secrets) == 0 {
 			continue
 		}
 		for _, subnet := range dualstack.PodSubnets(n) {
@@ -161,12 +172,12 @@ func (t *tunnels) dial(e *exit, client netip.Addr, backend netip.AddrPort) (int,
 	clientIP, backendIP := client.As16(), backend.Addr().As16()
 	header := append(append(make([]byte, 0, headerSize), clientIP[:]...), backendIP[:]...)
 	header = binary.BigEndian.AppendUint16(header, backend.Port())
-	return fd, append(header, t.mac(e.to.protocol, from, header)...), err
+	return fd, append(header, mac((*t.keys.Load())[0], e.to.protocol, from, header)...), err
 }
 
 // mac covers the entry's socket too, so a recorded header is useless from another address.
-func (t *tunnels) mac(proto protocol, entry netip.AddrPort, signed []byte) []byte {
-	return sign(t.key, entry.AppendTo(append([]byte{byte(proto)}, signed...)))[:headerSize-signedSize]
+func mac(key []byte, proto protocol, entry netip.AddrPort, signed []byte) []byte {
+	return sign(key, entry.AppendTo(append([]byte{byte(proto)}, signed...)))[:headerSize-signedSize]
 }
 
 // isEntry reports whether an address is the first of a pod subnet. No pod can send from such an address.
@@ -177,7 +188,10 @@ func (t *tunnels) isEntry(ip netip.Addr) bool {
 // verify returns a header's client, and a route to its backend. The route has no backend unless that is a pod
 // of this node. The route is nil if no proxy of the cluster has written the header.
 func (t *tunnels) verify(proto protocol, entry netip.AddrPort, header []byte) (netip.Addr, *route) {
-	if len(header) < headerSize || !t.isEntry(entry.Addr()) || !hmac.Equal(header[signedSize:headerSize], t.mac(proto, entry, header[:signedSize])) {
+	signed := func(key []byte) bool {
+		return hmac.Equal(header[signedSize:headerSize], mac(key, proto, entry, header[:signedSize]))
+	}
+	if len(header) < headerSize || !t.isEntry(entry.Addr()) || !slices.ContainsFunc(*t.keys.Load(), signed) {
 		return netip.Addr{}, nil
 	}
 	client, ip := netip.AddrFrom16([16]byte(header)).Unmap(), netip.AddrFrom16([16]byte(header[16:])).Unmap()

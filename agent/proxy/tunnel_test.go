@@ -16,7 +16,7 @@ func TestTunnelFallsBack(t *testing.T) {
 	for name, fault := range map[string]func(*testing.T, *host){
 		"the agent is down": func(_ *testing.T, b *host) { b.proxy.Close() },
 		"the agent has another secret": func(t *testing.T, b *host) {
-			b.restart(t, func(c *proxy.Config) { c.Secret = []byte("other") })
+			b.restart(t, func(c *proxy.Config) { c.Secrets = [][]byte{[]byte("other")} })
 		},
 		"a firewall drops": func(t *testing.T, b *host) {
 			b.Shell(t, `nft 'table ip other { chain in { type filter hook input priority 0; th dport 72 drop; }; }'`)
@@ -53,6 +53,22 @@ func TestTunnelFallsBack(t *testing.T) {
 			awaitDatagramFrom(outsideIP)
 		})
 	}
+}
+
+func TestTunnelFollowsARotation(t *testing.T) {
+	a, b, outside := twoHosts(t, nil)
+	far := b.pod(t, "far")
+	far.serveNames(t)
+	a.update(service(nil), far)
+	old, next := a.cfg.Secrets[0], []byte("next")
+	for _, secrets := range [][][]byte{{old, next}, {next, old}, {next}} {
+		for _, h := range []*host{a, b} {
+			h.proxy.SetSecrets(secrets)
+			wantAnswer(t, outside, nodePortAddr, far.saw(outsideIP))
+		}
+	}
+	a.proxy.SetSecrets([][]byte{old})
+	wantAnswer(t, outside, nodePortAddr, far.saw(a.ip))
 }
 
 func TestTunnelIsOnlyBetweenNewAgents(t *testing.T) {

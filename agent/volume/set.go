@@ -63,6 +63,9 @@ func New(dir string, source Source, certificates Certificates) *Set {
 		tokens: map[sourceKey]heldToken{}, credentials: map[sourceKey]*credential{}}
 }
 
+// ForgetTokens makes the next Make ask for new tokens. The files keep the old tokens until it gets them.
+func (s *Set) ForgetTokens() { clear(s.tokens) }
+
 // Made is what Make has made.
 type Made struct {
 	// Places are the folders by the names of their volumes, of those that failed too. That of an image is empty.

@@ -35,15 +35,14 @@ func (s Service) RunsPods() bool {
 
 func (s Service) unit() string { return "holt@" + s.Role }
 
-// cluster returns the fingerprint of the cluster that the service belongs to, or nothing.
-func (s Service) cluster(root string) string {
+// trust returns the CAs of the cluster that the service belongs to. They are empty before it has joined.
+func (s Service) trust(root string) pki.Trust {
 	dir, ok := s.Config["data-dir"].(string)
 	if !ok {
 		dir = "/var/lib/holt/" + s.Role
 	}
 	id, _ := pki.LoadIdentity(root + dir + "/tls")
-	fingerprint, _ := pki.Fingerprint(id.AuthorityPEM)
-	return fingerprint
+	return id.Trust()
 }
 
 // configured returns the services that have a configuration file, the server first. Beside a unit in use, a disabled
@@ -92,7 +91,7 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 	}
 	if len(services) == 0 {
 		for _, role := range []string{pki.RoleServer, pki.RoleAgent} {
-			if (Service{Role: role}).cluster(i.Root) != "" {
+			if (Service{Role: role}).trust(i.Root).ClusterID() != "" {
 				return nil, nil, fmt.Errorf("holt %s has run here without a unit; stop it and write its flags into %s, "+
 					"which keeps its data; %s", role, configFile(role), resetAdvice)
 			}
@@ -140,7 +139,7 @@ func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token)
 				return fmt.Errorf("--join: %w", err)
 			}
 		}
-		if config["token-file"] == nil && config["token"] == nil && s.cluster(i.Root) == "" {
+		if config["token-file"] == nil && config["token"] == nil && s.trust(i.Root).ClusterID() == "" {
 			return errors.New("--join needs --token-file: copy server-token or agent-token from /var/lib/holt/server of the first machine")
 		}
 	}
@@ -150,7 +149,7 @@ func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token)
 	if config["join"] == nil {
 		return errors.New("a token needs --join https://HOST:6443")
 	}
-	if own := s.cluster(i.Root); own != "" && own != token.Fingerprint {
+	if own := s.trust(i.Root); own.ClusterID() != "" && own.Find(token.Fingerprint) == nil {
 		return errors.New("this machine belongs to another cluster than the token; use a token of its own cluster; " + resetAdvice)
 	}
 	return nil

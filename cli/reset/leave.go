@@ -1,7 +1,6 @@
 package reset
 
 import (
-	"bytes"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -17,6 +16,7 @@ import (
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/membership"
 )
 
@@ -93,8 +93,8 @@ func (c *cluster) certificate(ctx context.Context, r machine.Role) (*x509.Certif
 	if err != nil {
 		return nil, err
 	}
-	authority, err := c.api.Fetch(ctx, join.PathCA)
-	if err == nil && !bytes.Equal(bytes.TrimSpace(authority), bytes.TrimSpace(id.AuthorityPEM)) {
+	authority, err := c.api.Fetch(ctx, join.PathCA+"?"+join.AuthorityFingerprint+"="+id.Trust().ClusterID())
+	if err == nil && (pki.Trust{AuthorityPEM: authority}).ClusterID() != id.Trust().ClusterID() {
 		err = errOtherCluster
 	}
 	return cert, err

@@ -50,10 +50,19 @@ func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
 
 // NewPatient is like New, but the client waits at least patience for a silent server.
 func NewPatient(servers []string, tls *tls.Config, userAgent string, patience time.Duration) (*Client, error) {
+	return newClient(servers, NewTransport(tls, patience), userAgent)
+}
+
+// NewFollowing is like New, for a TLS configuration that changes. See Follow.
+func NewFollowing(servers []string, config func() *tls.Config, userAgent string) (*Client, error) {
+	return newClient(servers, Follow(config, func(c *tls.Config) *http.Transport { return NewTransport(c, minTimeout) }), userAgent)
+}
+
+func newClient(servers []string, transport http.RoundTripper, userAgent string) (*Client, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("no server is named")
 	}
-	c := &Client{agent: userAgent, http: &http.Client{Transport: NewTransport(tls, patience), CheckRedirect: noRedirect}}
+	c := &Client{agent: userAgent, http: &http.Client{Transport: transport, CheckRedirect: noRedirect}}
 	c.SetServers(servers)
 	return c, nil
 }

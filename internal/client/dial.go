@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -182,4 +183,10 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 		}
 		return n, err
 	}
+}
+
+// IsUnknownAuthority reports whether a server has refused the client's certificate, because it does not trust its CA. It
+// compares text, because crypto/tls exports no type for the alert of a peer.
+func IsUnknownAuthority(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "remote error: tls: unknown certificate authority")
 }

@@ -38,9 +38,6 @@ const (
 	reclaimAfter = time.Second
 )
 
-// keySize is the size of the key in bytes: AES-256.
-const keySize = 32
-
 // Config describes this member.
 type Config struct {
 	// Name is unique in the cluster: the role and the node's name, for example "agent/worker-1".
@@ -48,8 +45,8 @@ type Config struct {
 	// Address is where other members reach this member; Port is ports.Gossip if zero.
 	Address string
 	Port    int
-	// Key encrypts everything: 32 bytes.
-	Key []byte
+	// Keys have 32 bytes each. The first key encrypts, and all keys decrypt.
+	Keys [][]byte
 }
 
 // MemberName is the name under which a node of a role is in the pool.
@@ -58,6 +55,7 @@ func MemberName(role, node string) string { return role + "/" + node }
 // Pool is this process's membership.
 type Pool struct {
 	list *memberlist.Memberlist
+	keys *memberlist.Keyring
 	log  *slog.Logger
 	port string // of members whose address has none
 
@@ -73,10 +71,11 @@ type Pool struct {
 
 // Start opens the sockets and begins a pool of one. Run makes it find the others.
 func Start(c Config, log *slog.Logger) (*Pool, error) {
-	if len(c.Key) != keySize { // without a key the library would talk in the clear
-		return nil, fmt.Errorf("gossip: the key has %d bytes, not %d", len(c.Key), keySize)
+	p := &Pool{log: log, keys: &memberlist.Keyring{}, alive: map[string]string{}, last: map[string]string{},
+		changed: make(chan struct{})}
+	if err := p.SetKeys(c.Keys); err != nil {
+		return nil, err
 	}
-	p := &Pool{log: log, alive: map[string]string{}, last: map[string]string{}, changed: make(chan struct{})}
 	m := memberlist.DefaultLANConfig()
 	m.Name = c.Name
 	m.BindAddr, m.AdvertiseAddr = c.Address, c.Address
@@ -86,7 +85,7 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	m.BindPort, m.AdvertisePort = c.Port, c.Port
 	p.port = strconv.Itoa(c.Port)
 	p.name, p.address = c.Name, net.JoinHostPort(c.Address, p.port)
-	m.SecretKey = c.Key
+	m.Keyring = p.keys
 	m.TCPTimeout = joinTimeout
 	m.ProbeInterval, m.ProbeTimeout, m.SuspicionMult = probeInterval, probeTimeout, suspicionMult
 	m.GossipInterval, m.PushPullInterval = gossipInterval, pushPullInterval

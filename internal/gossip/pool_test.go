@@ -41,7 +41,7 @@ type member struct {
 
 func start(t *testing.T, name, address string, key []byte, known ...string) member {
 	t.Helper()
-	p, err := gossip.Start(gossip.Config{Name: name, Address: address, Port: port, Key: key}, slog.New(slog.DiscardHandler))
+	p, err := gossip.Start(gossip.Config{Name: name, Address: address, Port: port, Keys: [][]byte{key}}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,13 +137,13 @@ func TestStartRefuses(t *testing.T) {
 	t.Parallel()
 	a := address()
 	for name, key := range map[string][]byte{"no key": nil, "a short key": key[:16]} {
-		if p, err := gossip.Start(gossip.Config{Name: "x", Address: a, Port: port, Key: key}, slog.New(slog.DiscardHandler)); err == nil {
+		if p, err := gossip.Start(gossip.Config{Name: "x", Address: a, Port: port, Keys: [][]byte{key}}, slog.New(slog.DiscardHandler)); err == nil {
 			_ = p.Close()
 			t.Errorf("%s was accepted", name)
 		}
 	}
 	start(t, "x", a, key)
-	if p, err := gossip.Start(gossip.Config{Name: "y", Address: a, Port: port, Key: key}, slog.New(slog.DiscardHandler)); err == nil {
+	if p, err := gossip.Start(gossip.Config{Name: "y", Address: a, Port: port, Keys: [][]byte{key}}, slog.New(slog.DiscardHandler)); err == nil {
 		_ = p.Close()
 		t.Error("one port was opened twice")
 	}

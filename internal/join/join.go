@@ -50,12 +50,20 @@ type Request struct {
 	// Address is the IP address under which the node serves.
 	Address string `json:"address"`
 	CSR     []byte `json:"csr"`
+	// Proof is set by an agent that joins again under its name.
+	Proof *pki.Proof `json:"proof,omitempty"`
+	// Rotates is false for the releases v0.1.0 and v0.2.0, which cannot follow a rotation.
+	Rotates bool `json:"rotates,omitempty"`
 }
 
 // Grant is the answer to a successful join.
 type Grant struct {
 	Certificate []byte `json:"certificate"`
 	GossipKey   []byte `json:"gossipKey"`
+	// OtherGossipKeys decrypt gossip too, during a rotation.
+	OtherGossipKeys [][]byte `json:"otherGossipKeys,omitempty"`
+	// Trust is nil if the server is of release v0.1.0 or v0.2.0.
+	Trust *pki.Trust `json:"trust,omitempty"`
 	// KeyRing is for servers only. It has the keys that encrypt their stored data.
 	KeyRing *encryption.Ring `json:"keyRing,omitempty"`
 	// Servers are the base URLs of all servers, at the time of joining.
@@ -63,10 +71,8 @@ type Grant struct {
 	Cluster Cluster  `json:"cluster"`
 }
 
-// Renewal has the certificate that replaces an agent's current one. Its request is a PEM signing request.
-type Renewal struct {
-	Certificate []byte `json:"certificate"`
-}
+// GossipKeys returns all gossip keys, beginning with the key that encrypts.
+func (g Grant) GossipKeys() [][]byte { return append([][]byte{g.GossipKey}, g.OtherGossipKeys...) }
 
 // Cluster holds the settings that all nodes of a cluster share. They are fixed when the cluster is created.
 type Cluster struct {
@@ -117,12 +123,20 @@ func URL(address string) (string, error) {
 	return "https://" + net.JoinHostPort(host, port), nil
 }
 
+// Applicant is a machine that wants to join.
+type Applicant struct {
+	Token         pki.Token
+	Name, Address string
+	// Earlier is the certificate that an agent had before, with its key. It may be nil.
+	Earlier *pki.Pair
+}
+
 // Join gets an identity from the first of the servers that grants one. It does not retry; an error that is
 // ErrRefused need not be.
-func Join(ctx context.Context, servers []string, token pki.Token, name, address string) (pki.Identity, Grant, error) {
+func Join(ctx context.Context, servers []string, a Applicant) (pki.Identity, Grant, error) {
 	var errs error
 	for _, s := range servers {
-		id, grant, err := joinAt(ctx, s, token, name, address)
+		id, grant, err := joinAt(ctx, s, a)
 		if err == nil || errors.Is(err, ErrRefused) {
 			return id, grant, err
 		}
@@ -131,8 +145,8 @@ func Join(ctx context.Context, servers []string, token pki.Token, name, address 
 	return pki.Identity{}, Grant{}, errs
 }
 
-func joinAt(ctx context.Context, server string, token pki.Token, name, address string) (id pki.Identity, g Grant, err error) {
-	authority, err := fetchAuthority(ctx, server, token.Fingerprint)
+func joinAt(ctx context.Context, server string, a Applicant) (id pki.Identity, g Grant, err error) {
+	authority, err := fetchAuthority(ctx, server, a.Token.Fingerprint)
 	if err != nil {
 		return id, g, err
 	}
@@ -142,7 +156,14 @@ func joinAt(ctx context.Context, server string, token pki.Token, name, address s
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(authority)
-	body, err := json.Marshal(Request{token.ID, token.Secret, token.Role, name, address, csr})
+	req := Request{TokenID: a.Token.ID, Secret: a.Token.Secret, Role: a.Token.Role, Name: a.Name, Address: a.Address, CSR: csr,
+		Rotates: true}
+	if a.Earlier != nil {
+		if req.Proof, err = a.Earlier.Prove(csr); err != nil {
+			return id, g, err
+		}
+	}
+	body, err := json.Marshal(req)
 	if err != nil {
 		return id, g, err
 	}
@@ -155,8 +176,11 @@ func joinAt(ctx context.Context, server string, token pki.Token, name, address s
 	if err := json.Unmarshal(answer, &g); err != nil {
 		return id, g, fmt.Errorf("the server's answer cannot be read: %w", err)
 	}
-	authorityPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.Raw})
-	id = pki.Identity{Pair: pki.Pair{CertPEM: g.Certificate, KeyPEM: key}, AuthorityPEM: authorityPEM}
+	trust := pki.Trust{AuthorityPEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.Raw})}
+	if g.Trust != nil {
+		trust, g.Trust = *g.Trust, nil // only the identity keeps it
+	}
+	id = pki.NewIdentity(pki.Pair{CertPEM: g.Certificate, KeyPEM: key}, trust)
 	if _, err := id.ClientTLS(); err != nil {
 		return pki.Identity{}, Grant{}, fmt.Errorf("the server granted a certificate that cannot be used: %w", err)
 	}
@@ -167,7 +191,7 @@ func joinAt(ctx context.Context, server string, token pki.Token, name, address s
 // given fingerprint.
 func fetchAuthority(ctx context.Context, server, fingerprint string) (*x509.Certificate, error) {
 	untrusted := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true} //nolint:gosec // compared below
-	data, err := call(ctx, untrusted, http.MethodGet, server+PathCA, nil)
+	data, err := call(ctx, untrusted, http.MethodGet, server+PathCA+"?"+AuthorityFingerprint+"="+fingerprint, nil)
 	if err != nil {
 		return nil, err
 	}

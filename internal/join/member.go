@@ -1,7 +1,10 @@
 package join
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/holt-project/holt/internal/pki"
@@ -28,18 +31,23 @@ func (m Member) Owns(id pki.Identity, dataDir, token string) error {
 	return sameCluster(id, dataDir, token)
 }
 
+// ErrOtherCluster says that a token names a CA that the node has never known.
+var ErrOtherCluster = errors.New("belongs to another cluster than the token")
+
+// sameCluster accepts a token of a replaced CA, because configuration files keep their token.
 func sameCluster(id pki.Identity, dataDir, token string) error {
-	t, err := pki.ParseToken(token)
-	if err != nil {
-		return nil
-	}
-	own, err := pki.Fingerprint(id.AuthorityPEM)
-	if err != nil {
-		return err
-	}
-	if own != t.Fingerprint {
-		return fmt.Errorf("the data folder %s belongs to another cluster than the token: choose another folder with "+
-			"--data-dir, or start without the token to stay in the folder's cluster", dataDir)
+	if t, err := pki.ParseToken(token); err == nil && id.Trust().Find(t.Fingerprint) == nil {
+		return fmt.Errorf("the data folder %s %w: choose another folder with "+
+			"--data-dir, or start without the token to stay in the folder's cluster", dataDir, ErrOtherCluster)
 	}
 	return nil
+}
+
+// KnowsCluster reports whether one of the servers claims that its cluster began with the same CA as the cluster of id.
+// The claim is not verified.
+func KnowsCluster(ctx context.Context, servers []string, id pki.Identity) bool {
+	return slices.ContainsFunc(servers, func(server string) bool {
+		_, err := fetchAuthority(ctx, server, id.Trust().ClusterID())
+		return err == nil
+	})
 }

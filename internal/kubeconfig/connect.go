@@ -63,3 +63,13 @@ func trust(c v1.Cluster) (*tls.Config, error) {
 	}
 	return config, nil
 }
+
+// IsOf reports whether the context trusts the CA, and has a certificate that this CA has signed.
+func (c *Context) IsOf(authorityPEM []byte) bool {
+	trusted, trustErr := inlineOrFile(c.cluster.CertificateAuthorityData, c.cluster.CertificateAuthority)
+	stored, storedErr := storedCredential(c.user)
+	cert, certErr := pki.ParseCertificate([]byte(stored.Certificate))
+	fingerprint, err := pki.Fingerprint(authorityPEM)
+	return errors.Join(trustErr, storedErr, certErr, err) == nil && pki.Trust{AuthorityPEM: trusted}.Find(fingerprint) != nil &&
+		pki.Trust{AuthorityPEM: authorityPEM}.Trusts(cert)
+}

@@ -1,8 +1,8 @@
 // Package pki is the cluster's certificate authority, the certificates that it signs, and the join tokens that pin it.
 //
-// A cluster has one authority. Its key is an object in the replicated state, so every server can sign. A certificate's
-// common name is the user and its organizations are the groups, as in Kubernetes. Keys are ECDSA P-256. Files are
-// replaced atomically.
+// One authority signs, and during a rotation a second authority is trusted too (Trust). The keys are in the replicated
+// state, so every server can sign. A certificate's common name is the user and its organizations are the groups, as in
+// Kubernetes. Keys are ECDSA P-256. Files are replaced atomically.
 //
-// All values are immutable after they are made and may be used by any goroutine.
+// Only a Holder changes after it is made. Any goroutine may use all values.
 package pki

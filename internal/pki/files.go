@@ -2,7 +2,6 @@ package pki
 
 import (
 	"bytes"
-	"crypto/tls"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -12,9 +11,13 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// identityFile holds a whole identity in a folder: the key, its certificate, and the authority's certificate. It is one
-// file, so that a crash never leaves a key beside the certificate of another.
+// identityFile holds a whole identity in a folder: the key, its certificate, the trusted CAs, and the lineage if there is
+// one. It is one file, so that a crash never leaves a key beside the certificate of another. The releases v0.1.0 and v0.2.0
+// read only its first three blocks.
 const identityFile = "identity.pem"
+
+// lineageBlock is the PEM type of the lineage.
+const lineageBlock = "HOLT CA LINEAGE"
 
 // Save writes the identity into dir, which only its owner may enter. After a crash there is the old one or the new.
 func (id Identity) Save(dir string) error {
@@ -25,6 +28,9 @@ func (id Identity) Save(dir string) error {
 		return fmt.Errorf("save certificates: %w", err)
 	}
 	bundle := bytes.Join([][]byte{id.KeyPEM, id.CertPEM, id.AuthorityPEM}, nil)
+	if len(id.Lineage) > 0 {
+		bundle = append(bundle, pem.EncodeToMemory(&pem.Block{Type: lineageBlock, Bytes: id.Lineage})...)
+	}
 	if err := datadir.WriteFile(filepath.Join(dir, identityFile), bundle); err != nil {
 		return fmt.Errorf("save certificates: %w", err)
 	}
@@ -48,11 +54,18 @@ func LoadIdentity(dir string) (Identity, error) {
 		parts[i] = pem.EncodeToMemory(block)
 	}
 	id := Identity{Pair: Pair{KeyPEM: parts[0], CertPEM: parts[1]}, AuthorityPEM: parts[2]}
-	if _, err := tls.X509KeyPair(id.CertPEM, id.KeyPEM); err != nil {
-		return Identity{}, fmt.Errorf("%s: %w", path, err)
-	}
 	if _, err := ParseCertificate(id.AuthorityPEM); err != nil {
 		return Identity{}, fmt.Errorf("%s: the authority: %w", path, err)
+	}
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == lineageBlock {
+			id.Lineage = block.Bytes
+		} else {
+			id.AuthorityPEM = append(id.AuthorityPEM, pem.EncodeToMemory(block)...)
+		}
+	}
+	if _, err := id.config(); err != nil {
+		return Identity{}, fmt.Errorf("%s: %w", path, err)
 	}
 	return id, nil
 }

@@ -3,9 +3,13 @@ package pki
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,55 +25,109 @@ const (
 	renewalRetry  = 10 * time.Minute
 )
 
-// Holder is the identity of a running node. New connections use the newest certificate, and open connections keep theirs. Any
-// goroutine may call its methods, but only one may call Keep.
+// Signer returns a certificate for a signing request.
+type Signer = func(ctx context.Context, csrPEM []byte) ([]byte, error)
+
+// Holder is the identity of a running node. New connections use the newest certificate and CAs. Any goroutine may call its
+// methods.
 type Holder struct {
-	identity atomic.Pointer[Identity]
-	cert     atomic.Pointer[tls.Certificate]
+	changing sync.Mutex // held from reading the identity until it is replaced
+	current  atomic.Pointer[held]
+	clients  clients
+}
+
+// held is an identity with its TLS configurations.
+type held struct {
+	Identity
+	leaf                 *x509.Certificate
+	server, client, peer *tls.Config
 }
 
 // NewHolder makes a holder of id.
 func NewHolder(id Identity) (*Holder, error) {
-	h := &Holder{}
-	return h, h.replace(id)
+	h := &Holder{clients: clients{conns: map[net.Conn]*x509.Certificate{}}}
+	return h, h.replace(id, func(Identity) error { return nil })
 }
 
 // Identity returns the node's current identity.
-func (h *Holder) Identity() Identity { return *h.identity.Load() }
+func (h *Holder) Identity() Identity { return h.current.Load().Identity }
 
-func (h *Holder) replace(id Identity) error {
-	cert, err := tls.X509KeyPair(id.CertPEM, id.KeyPEM)
+// Certificate returns the node's current certificate.
+func (h *Holder) Certificate() *x509.Certificate { return h.current.Load().leaf }
+
+// replace checks id, saves it, and then uses it.
+func (h *Holder) replace(id Identity, save func(Identity) error) error {
+	peer, err := id.PeerTLS()
 	if err != nil {
+		return fmt.Errorf("the certificate cannot be used: %w", err)
+	}
+	next := &held{Identity: id, leaf: peer.Certificates[0].Leaf, peer: peer}
+	next.server, _ = id.ServerTLS() // both fail only if PeerTLS fails
+	next.client, _ = id.ClientTLS()
+	if err := save(id); err != nil {
 		return err
 	}
-	h.cert.Store(&cert)
-	h.identity.Store(&id)
+	h.current.Store(next)
 	return nil
 }
 
-// ServerTLS, ClientTLS and PeerTLS are like the methods of Identity, but always use the newest certificate.
-func (h *Holder) ServerTLS() (*tls.Config, error) { return h.current(Identity.ServerTLS) }
+// ClientTLS dials servers only. It returns the same pointer until the identity changes, so call it for each connection.
+func (h *Holder) ClientTLS() *tls.Config { return h.current.Load().client }
 
-// ClientTLS dials servers only.
-func (h *Holder) ClientTLS() (*tls.Config, error) { return h.current(Identity.ClientTLS) }
+// PeerTLS is like ClientTLS, but dials any node of the cluster.
+func (h *Holder) PeerTLS() *tls.Config { return h.current.Load().peer }
 
-// PeerTLS dials any node of the cluster.
-func (h *Holder) PeerTLS() (*tls.Config, error) { return h.current(Identity.PeerTLS) }
-
-func (h *Holder) current(of func(Identity) (*tls.Config, error)) (*tls.Config, error) {
-	c, err := of(h.Identity())
-	if err != nil {
-		return nil, err
+// ServerTLS accepts connections with the current identity, and offers the protocols by ALPN.
+func (h *Holder) ServerTLS(protocols ...string) *tls.Config {
+	forClient := func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		began := h.current.Load()
+		c := began.server.Clone()
+		c.NextProtos = protocols
+		c.VerifyConnection = func(s tls.ConnectionState) error {
+			if len(s.PeerCertificates) == 0 {
+				return nil
+			}
+			h.clients.add(hello.Conn, s.PeerCertificates[0])
+			if now := h.current.Load(); now != began && !now.Trust().Trusts(s.PeerCertificates[0]) {
+				return errors.New("the client's CA was dropped during the handshake")
+			}
+			return nil
+		}
+		return c, nil
 	}
-	c.Certificates = nil
-	c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return h.cert.Load(), nil }
-	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return h.cert.Load(), nil }
-	return c, nil
+	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: protocols, GetConfigForClient: forClient}
 }
 
-// Keep renews the certificate whenever it is due, until ctx ends. sign returns a certificate for a signing request, and save
-// stores the new identity before it is used. A failed renewal is tried again every ten minutes.
-func (h *Holder) Keep(ctx context.Context, sign func(ctx context.Context, csrPEM []byte) ([]byte, error), save func(Identity) error, log *slog.Logger) {
+// Disconnect closes the connections that ServerTLS has accepted with a refused certificate. That ends their watches and streams.
+func (h *Holder) Disconnect(refused func(*x509.Certificate) bool) { h.clients.disconnect(refused) }
+
+// Follow makes t the trusted CAs, and renews the certificate if another CA signs now. It closes the accepted connections
+// of a dropped CA.
+func (h *Holder) Follow(ctx context.Context, t Trust, sign Signer, save func(Identity) error) (err error) {
+	h.changing.Lock()
+	defer h.changing.Unlock()
+	switch id := h.Identity(); {
+	case !t.IsCurrent(h.Certificate()):
+		err = h.renew(ctx, t, sign, save)
+	case t.Equal(id.Trust()):
+		return nil
+	default:
+		err = h.replace(NewIdentity(id.Pair, t), save)
+	}
+	if err != nil {
+		return err
+	}
+	trusted := t.trusted()
+	h.Disconnect(func(cert *x509.Certificate) bool { return !signedBy(trusted, cert) })
+	if !t.IsCurrent(h.Certificate()) {
+		return errors.New("another CA has signed the new certificate: the server that signed it is behind")
+	}
+	return nil
+}
+
+// Keep renews the certificate whenever it is due, until ctx ends. save stores the new identity before it is used.
+// A failed renewal is tried again every ten minutes.
+func (h *Holder) Keep(ctx context.Context, sign Signer, save func(Identity) error, log *slog.Logger) {
 	for due := h.due(); ; {
 		wait := renewalTick
 		if !time.Now().Before(due) {
@@ -87,17 +145,23 @@ func (h *Holder) Keep(ctx context.Context, sign func(ctx context.Context, csrPEM
 	}
 }
 
-func (h *Holder) ends() time.Time { return h.cert.Load().Leaf.NotAfter }
+func (h *Holder) ends() time.Time { return h.Certificate().NotAfter }
 
 // due is when the certificate is to be renewed.
 func (h *Holder) due() time.Time {
-	cert := h.cert.Load().Leaf
+	cert := h.Certificate()
 	life := cert.NotAfter.Sub(cert.NotBefore)
 	return cert.NotBefore.Add(time.Duration((renewalPart - renewalSpread*rand.Float64()) * float64(life)))
 }
 
-// Renew replaces the certificate now. It must not be called while Keep runs.
-func (h *Holder) Renew(ctx context.Context, sign func(context.Context, []byte) ([]byte, error), save func(Identity) error) error {
+// Renew replaces the certificate now.
+func (h *Holder) Renew(ctx context.Context, sign Signer, save func(Identity) error) error {
+	h.changing.Lock()
+	defer h.changing.Unlock()
+	return h.renew(ctx, h.Identity().Trust(), sign, save)
+}
+
+func (h *Holder) renew(ctx context.Context, t Trust, sign Signer, save func(Identity) error) error {
 	csr, key, err := NewRequest()
 	if err != nil {
 		return err
@@ -106,12 +170,5 @@ func (h *Holder) Renew(ctx context.Context, sign func(context.Context, []byte) (
 	if err != nil {
 		return err
 	}
-	id := Identity{Pair: Pair{CertPEM: cert, KeyPEM: key}, AuthorityPEM: h.Identity().AuthorityPEM}
-	if _, err := id.config(); err != nil {
-		return fmt.Errorf("what was signed is no certificate for the request: %w", err)
-	}
-	if err := save(id); err != nil {
-		return err
-	}
-	return h.replace(id)
+	return h.replace(NewIdentity(Pair{CertPEM: cert, KeyPEM: key}, t), save)
 }

@@ -32,10 +32,7 @@ func TestHolderRenews(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		server, err := h.ServerTLS()
-		if err != nil {
-			t.Fatal(err)
-		}
+		server := h.ServerTLS()
 		first := shown(t, server)
 		var answers atomic.Bool
 		var saved atomic.Pointer[pki.Identity]
@@ -76,9 +73,7 @@ func TestHolderRenews(t *testing.T) {
 // shown is the certificate that a server with the configuration shows.
 func shown(t *testing.T, c *tls.Config) string {
 	t.Helper()
-	cert, err := c.GetCertificate(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}))
+	c, err := c.GetConfigForClient(nil)
+	testkit.Must(t, err)
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificates[0].Certificate[0]}))
 }

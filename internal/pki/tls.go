@@ -11,8 +11,15 @@ import (
 // Identity is a certificate, its key and the authority that peers must have: all that a TLS connection needs.
 type Identity struct {
 	Pair
-	AuthorityPEM []byte
+	// AuthorityPEM and Lineage are the fields of Trust.
+	AuthorityPEM, Lineage []byte
 }
+
+// NewIdentity makes an identity of a certificate that t trusts.
+func NewIdentity(p Pair, t Trust) Identity { return Identity{p, t.AuthorityPEM, t.Lineage} }
+
+// Trust returns the CAs that the identity knows.
+func (id Identity) Trust() Trust { return Trust{id.AuthorityPEM, id.Lineage} }
 
 // Ended reports whether the certificate's time is over: no peer accepts it any more.
 func (id Identity) Ended(now time.Time) (bool, error) {
@@ -59,6 +66,11 @@ func (id Identity) config() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+	chain, err := id.Trust().chain(cert.Leaf)
+	if err != nil {
+		return nil, err
+	}
+	cert.Certificate = append(cert.Certificate, chain...)
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(id.AuthorityPEM) {
 		return nil, errors.New("the authority's certificate is not PEM")

@@ -291,7 +291,10 @@ func (s *Server) identify(r *http.Request) (user auth.User, forwarded bool, err 
 	user, err = s.cfg.Auth.Authenticate(r)
 	if err != nil {
 		s.log.Debug("authentication failed", "path", r.URL.Path, "error", err)
-		return user, false, apierrors.NewUnauthorized("Unauthorized")
+		if !apierrors.IsUnauthorized(err) { // only this kind of error is meant for the client
+			err = apierrors.NewUnauthorized("Unauthorized")
+		}
+		return user, false, err
 	}
 	if user.Name == auth.Anonymous && s.cfg.needsCredentials(r.URL.Path) {
 		return user, false, apierrors.NewUnauthorized("Unauthorized")

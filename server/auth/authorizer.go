@@ -31,6 +31,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, ""
 	case !a.ResourceRequest && a.Path == "/holt/v1/renew" && a.Verb == "post" && a.User.In(NodesGroup):
 		return true, ""
+	case !a.ResourceRequest && a.Path == "/holt/v1/nodekeys" && a.Verb == "get" && a.User.In(NodesGroup):
+		return true, "" // the handler checks the connection's certificate
 	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
 		return true, "" // the feed is empty for a node that serves no sites
 	case !a.ResourceRequest && a.Path == "/holt/v1/plan" && a.Verb == "post":

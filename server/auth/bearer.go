@@ -18,16 +18,19 @@ type Tokens interface {
 type Requests struct {
 	Certificates Certificates
 	Tokens       Tokens
-	// View, unless nil, has the revoked names.
-	View func() fsm.View
+	// View, unless nil, has the revoked names and the Nodes. See Refusal.
+	View      func() fsm.View
+	ClusterID string
 }
 
 // Authenticate returns the user, the anonymous one for a request that carries neither, or an error for a bad token or a
-// revoked certificate. Servers and administrators cannot be revoked, because they have the CA's key.
+// revoked certificate.
 func (a Requests) Authenticate(r *http.Request) (User, error) {
 	user, err := a.Certificates.Authenticate(r)
-	if a.View != nil && user.Name != Anonymous && !user.Privileged() && Revoked(a.View(), user.Name) {
-		return User{}, errRevoked
+	if a.View != nil && user.Name != Anonymous {
+		if err := Refusal(a.View(), a.ClusterID, r.TLS.VerifiedChains[0][0]); err != nil {
+			return User{}, err
+		}
 	}
 	token, ok := bearer(r.Header.Get("Authorization"))
 	if offered := takeWebSocketToken(r.Header); !ok && offered != "" {

@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/controllers/servicecidr"
@@ -150,7 +151,7 @@ func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", b.cfg.SecretsFile, err)
 		}
-		objs = append(objs, membership.Cluster{Authority: authority, GossipKey: f.GossipKey}.Secret())
+		objs = append(objs, clusterkeys.Secret(authority, f.GossipKey))
 		objs = append(objs, kinds.NewClusterDefaults()...)
 		if b.cfg.Sites { // before any Ingress, which would look like another controller's
 			objs = append(objs, ingress.NewClass(true))

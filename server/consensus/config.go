@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server/consensus/disk"
 )
@@ -67,7 +68,9 @@ type Config struct {
 	// Bootstrap makes a new cluster of this server alone, if the data folder is empty. Without it, an empty
 	// server waits to be joined by the leader.
 	Bootstrap bool
-	Timing    Timing
+	// Needs returns the features without which a server cannot work with this state. It may be nil.
+	Needs  func(fsm.View) []Feature
+	Timing Timing
 	// SnapshotThreshold is how many entries make a snapshot worthwhile, SnapshotInterval how often that is
 	// looked at, and SnapshotTrailing how many entries stay in the log for slow followers.
 	// Defaults 8192, 30 s and 10240.

@@ -12,8 +12,11 @@ type Feature string
 // FencingWitnesses is the rule that a leader takes only fenced pods for dead, and asks their node's witnesses first.
 const FencingWitnesses Feature = "fencing-witnesses"
 
+// KeyRotation says that a server follows a rotation of the CA, and keeps its cluster's ID afterwards.
+const KeyRotation Feature = "key-rotation"
+
 // features are the features of this build.
-var features = []Feature{FencingWitnesses, ObjectStaging}
+var features = []Feature{FencingWitnesses, ObjectStaging, KeyRotation}
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {

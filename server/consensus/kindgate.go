@@ -20,6 +20,7 @@ type kindGate struct {
 	members *membership
 	store   *fsm.Store
 	logs    raft.LogStore
+	needs   func(fsm.View) []Feature // may be nil
 
 	// agreed holds the term in which all members were last found to know a resource. It also covers ops that have
 	// passed the gate and are not in the log yet. It is guarded by members.changing.
@@ -129,6 +130,13 @@ func (g *kindGate) admit(joiner *Capabilities) error {
 	}
 	if err := g.admitAfterRestore(joiner); err != nil {
 		return err
+	}
+	if g.needs != nil {
+		for _, feature := range g.needs(g.store.View()) {
+			if !slices.Contains(joiner.Features, feature) {
+				return fmt.Errorf("%w: it does not know %s, which the cluster has used", ErrIncompatible, feature)
+			}
+		}
 	}
 	lacking := joiner.lacks(g.members.capabilities)
 	if len(lacking) == 0 {

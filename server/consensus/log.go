@@ -2,10 +2,12 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -60,6 +62,7 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 			to = slog.LevelWarn
 		}
 	case msg == "found temporary snapshot": // it is being written: package disk removes older ones
+	case slices.ContainsFunc(args, isClosedHere): // such as the streams of a dropped CA
 	case level >= hclog.Error:
 		to = slog.LevelError
 	case level == hclog.Warn:
@@ -74,4 +77,9 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 		}
 	}
 	s.log.Log(context.Background(), to, "raft: "+msg, args...)
+}
+
+func isClosedHere(arg any) bool {
+	err, _ := arg.(error)
+	return errors.Is(err, net.ErrClosed)
 }

@@ -28,6 +28,18 @@ type Controller struct {
 // Self makes the changed object's own key dirty.
 func Self(_ fsm.View, o *fsm.Object) []fsm.Key { return []fsm.Key{o.Key} }
 
+// AllOnChange makes all objects of a resource dirty when the object with this key changes.
+func AllOnChange(key fsm.Key, resource string) func(fsm.View, *fsm.Object) []fsm.Key {
+	return func(v fsm.View, changed *fsm.Object) (all []fsm.Key) {
+		if changed.Key == key {
+			for o := range v.List(resource, "") {
+				all = append(all, o.Key)
+			}
+		}
+		return all
+	}
+}
+
 // ControllerOf makes the object's controlling owner dirty if it is of the given kind.
 func ControllerOf(kind, resource string) func(fsm.View, *fsm.Object) []fsm.Key {
 	return func(_ fsm.View, o *fsm.Object) []fsm.Key {

@@ -16,6 +16,9 @@ import (
 // Protocol is what consensus asks for in the handshake.
 const Protocol = "holt-raft/1"
 
+// Protocols are the protocols that the server's TLS configuration must offer.
+var Protocols = []string{"h2", "http/1.1", Protocol}
+
 const (
 	handshakeTimeout = 5 * time.Second
 	maxHandshakes    = 4096 // some 10 KB each
@@ -29,7 +32,7 @@ const (
 // Listener is an open port.
 type Listener struct {
 	server  *tls.Config
-	client  *tls.Config
+	client  func() *tls.Config
 	trusted func(tls.ConnectionState) bool
 	log     *slog.Logger
 
@@ -48,15 +51,12 @@ type Listener struct {
 
 // Open listens on address. server and client are the TLS configurations of this server; trusted reports whether a
 // peer is a server of the cluster.
-func Open(address string, server, client *tls.Config, trusted func(tls.ConnectionState) bool, log *slog.Logger) (*Listener, error) {
+func Open(address string, server *tls.Config, client func() *tls.Config, trusted func(tls.ConnectionState) bool,
+	log *slog.Logger) (*Listener, error) {
 	tcp, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("%w; choose another address or port, or stop the process that has it", err)
 	}
-	server = server.Clone()
-	server.NextProtos = []string{"h2", "http/1.1", Protocol}
-	client = client.Clone()
-	client.NextProtos = []string{Protocol}
 	l := &Listener{
 		server: server, client: client, trusted: trusted, log: log,
 		api: newQueue(tcp.Addr()), consensus: newQueue(tcp.Addr()),

@@ -42,6 +42,7 @@ func (w world) tls(groups ...string) (server, client *tls.Config) {
 	}
 	id := pki.Identity{Pair: pair, AuthorityPEM: w.authority.CertPEM}
 	if server, err = id.ServerTLS(); err == nil {
+		server.NextProtos = listener.Protocols
 		client, err = id.PeerTLS()
 	}
 	if err != nil {
@@ -57,7 +58,7 @@ func trusted(c tls.ConnectionState) bool {
 func (w world) open(groups ...string) *listener.Listener {
 	w.t.Helper()
 	server, client := w.tls(groups...)
-	l, err := listener.Open("127.0.0.1:0", server, client, trusted, slog.New(slog.DiscardHandler))
+	l, err := listener.Open("127.0.0.1:0", server, func() *tls.Config { return client }, trusted, slog.New(slog.DiscardHandler))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -214,7 +215,7 @@ func TestPortInUse(t *testing.T) {
 	w := newWorld(t)
 	l := w.open(pki.ServersGroup)
 	server, client := w.tls(pki.ServersGroup)
-	if _, err := listener.Open(l.API().Addr().String(), server, client, trusted, slog.New(slog.DiscardHandler)); err == nil {
+	if _, err := listener.Open(l.API().Addr().String(), server, func() *tls.Config { return client }, trusted, slog.New(slog.DiscardHandler)); err == nil {
 		t.Error("one port was opened twice")
 	}
 }

@@ -25,7 +25,9 @@ func (s *Streams) Close() error { return s.l.consensus.Close() }
 func (s *Streams) Dial(address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	conn, err := (&tls.Dialer{Config: s.l.client}).DialContext(ctx, "tcp", address)
+	config := s.l.client().Clone()
+	config.NextProtos = []string{Protocol}
+	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -73,7 +74,8 @@ func checkGrant(t *testing.T, body string, r join.Request) {
 		t.Fatal(err)
 	}
 	want := membership.AgentSubject(r.Name, netip.MustParseAddr(r.Address))
-	if cert.Subject.CommonName != want.User || len(cert.Subject.Organization) != 1 || cert.Subject.Organization[0] != want.Groups[0] ||
+	groups := append(want.Groups, pki.MachinePrefix+pki.MachineID(cert))
+	if cert.Subject.CommonName != want.User || !slices.Equal(cert.Subject.Organization, groups) ||
 		cert.IsCA || len(cert.DNSNames) != 1 || len(cert.IPAddresses) != 1 {
 		t.Errorf("asked by %+v, granted %v %v %v", r, cert.Subject, cert.DNSNames, cert.IPAddresses)
 	}

@@ -23,6 +23,9 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/clusterkeys"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/peers"
 )
 
 // maxRequest bounds the body of a request to join, in bytes.
@@ -44,8 +47,8 @@ type Handler struct {
 	state State
 	// alive reports whether a node of the role and name lives already. It may ask that node.
 	alive func(ctx context.Context, role, name string) bool
-	// servers lists the base URLs of all servers.
-	servers func() []string
+	// servers lists all servers.
+	servers func() []consensus.Member
 	// serverNames are the names under which every server serves, besides its own address.
 	serverNames pki.Subject
 	cluster     join.Cluster
@@ -57,8 +60,8 @@ type Handler struct {
 }
 
 // NewHandler makes a handler of the server at address self. serviceIP is the address of the Service default/kubernetes.
-func NewHandler(state State, alive func(ctx context.Context, role, name string) bool, servers func() []string, self, serviceIP netip.Addr,
-	cluster join.Cluster, ring func() encryption.Ring, log *slog.Logger) *Handler {
+func NewHandler(state State, alive func(ctx context.Context, role, name string) bool, servers func() []consensus.Member,
+	self, serviceIP netip.Addr, cluster join.Cluster, ring func() encryption.Ring, log *slog.Logger) *Handler {
 	return &Handler{state: state, alive: alive, servers: servers, serverNames: ServerSubject("", netip.Addr{}, serviceIP), cluster: cluster,
 		ring: ring, local: self.IsLoopback(), log: log}
 }
@@ -83,15 +86,19 @@ func AgentSubject(name string, address netip.Addr) pki.Subject {
 		DNS: []string{name}, IPs: []net.IP{address.AsSlice()}}
 }
 
-// CA answers with the cluster's CA certificate.
-func (h *Handler) CA(w http.ResponseWriter, _ *http.Request) {
-	c, err := LoadCluster(h.state.View())
+// CA answers with the certificate of the CA that signs, or of the CA with the fingerprint in the query.
+func (h *Handler) CA(w http.ResponseWriter, r *http.Request) {
+	c, err := clusterkeys.Load(h.state.View())
 	if err != nil {
-		admin.WriteJSON(w, http.StatusServiceUnavailable, join.Refusal{Error: err.Error()})
+		writeFailure(w, err)
 		return
 	}
+	authority := c.Trust.Find(r.URL.Query().Get(join.AuthorityFingerprint))
+	if authority == nil {
+		authority = c.Authority.CertPEM
+	}
 	w.Header().Set("Content-Type", "application/x-pem-file")
-	_, _ = w.Write(c.Authority.CertPEM) // a client that went away needs no answer
+	_, _ = w.Write(authority) // a client that went away needs no answer
 }
 
 // Join checks a token and grants a certificate.
@@ -101,7 +108,7 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) {
 		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "the request to join cannot be read: " + err.Error()})
 		return
 	}
-	grant, err := h.grant(r.Context(), req)
+	grant, err := h.grant(r.Context(), req, source(r))
 	var refused refusal
 	switch {
 	case err == nil:
@@ -129,7 +136,7 @@ type refusal struct {
 
 func (r refusal) Error() string { return r.text }
 
-func (h *Handler) grant(ctx context.Context, req join.Request) (join.Grant, error) {
+func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) (join.Grant, error) {
 	var g join.Grant
 	if err := h.state.Linearize(ctx); err != nil {
 		return g, err
@@ -145,15 +152,27 @@ func (h *Handler) grant(ctx context.Context, req join.Request) (join.Grant, erro
 	if auth.Revoked(v, subject.User) {
 		return g, refusal{http.StatusForbidden, fmt.Sprintf("the name %s is revoked: choose another with --name", req.Name)}
 	}
-	cluster, err := LoadCluster(v)
+	cluster, err := clusterkeys.Load(v)
 	if err != nil {
 		return g, err
+	}
+	if !req.Rotates && (cluster.Rotating || req.Role == pki.RoleServer && cluster.NeedsRotation()) {
+		return g, refusal{http.StatusConflict, "this release cannot follow the cluster's rotation of keys: install the version that " +
+			"the servers run"}
+	}
+	if req.Role == pki.RoleAgent {
+		machine, err := h.claim(v, cluster.Trust, req, from)
+		if err != nil {
+			return g, err
+		}
+		subject.Groups = append(subject.Groups, pki.MachinePrefix+machine)
 	}
 	cert, err := cluster.Authority.Sign(req.CSR, subject, now)
 	if err != nil {
 		return g, refusal{http.StatusBadRequest, err.Error()}
 	}
-	g = join.Grant{Certificate: cert, GossipKey: cluster.GossipKey, Servers: h.servers(), Cluster: h.cluster}
+	g = join.Grant{Certificate: cert, GossipKey: cluster.Gossip[0], OtherGossipKeys: cluster.Gossip[1:], Trust: &cluster.Trust,
+		Servers: peers.ServerURLs(h.servers()), Cluster: h.cluster}
 	if req.Role == pki.RoleServer {
 		ring := h.ring()
 		g.KeyRing = &ring

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/peers"
@@ -41,7 +42,7 @@ type Joiner struct {
 	Join  []string
 	Store *fsm.Store
 	Raft  *consensus.Server
-	TLS   *tls.Config // dials other servers
+	TLS   func() *tls.Config // dials other servers
 	// UpdateCertificate gives the certificate the configured names.
 	UpdateCertificate func(context.Context) error
 	// WriteFiles writes the kubeconfig and the join tokens.
@@ -183,8 +184,8 @@ func (j *Joiner) ensureMember(ctx context.Context) error {
 	if len(members) == 1 && members[0].ID == j.Raft.Status().ID {
 		return nil
 	}
-	client := &http.Client{Transport: peers.Transport(j.TLS)}
-	defer client.CloseIdleConnections()
+	web := &http.Client{Transport: peers.Transport(j.TLS)}
+	defer web.CloseIdleConnections()
 	known := slices.Concat(j.Join, peers.ServerURLs(j.Raft.Members()))
 	targets := slices.DeleteFunc(known, func(url string) bool { return url == j.url() })
 	if leader != "" {
@@ -195,7 +196,7 @@ func (j *Joiner) ensureMember(ctx context.Context) error {
 	}
 	var errs error
 	for i, most := 0, 2*len(targets)+1; i < len(targets) && i < most; i++ {
-		leader, err := j.ask(ctx, client, targets[i])
+		leader, err := j.ask(ctx, web, targets[i])
 		if err == nil || errors.Is(err, join.ErrRefused) {
 			return err
 		}
@@ -204,11 +205,15 @@ func (j *Joiner) ensureMember(ctx context.Context) error {
 		}
 		errs = errors.Join(errs, err)
 	}
+	if client.IsUnknownAuthority(errs) {
+		return fmt.Errorf("%w; if the cluster has replaced its CA without this server, move the data folder %s aside, and start with "+
+			"--join and a token of: holt token create --role server", errs, j.DataDir)
+	}
 	return fmt.Errorf("%w; if the other servers have new addresses, name one of them with --join", errs)
 }
 
 // ask sends the request to one server. A server that does not lead returns the address of the leader.
-func (j *Joiner) ask(ctx context.Context, client *http.Client, server string) (leader string, err error) {
+func (j *Joiner) ask(ctx context.Context, web *http.Client, server string) (leader string, err error) {
 	body, err := json.Marshal(Member{Name: j.Name, ID: j.Raft.Status().ID, Address: j.Address})
 	if err != nil {
 		return "", err
@@ -219,7 +224,7 @@ func (j *Joiner) ask(ctx context.Context, client *http.Client, server string) (l
 	if err != nil {
 		return "", err
 	}
-	resp, err := client.Do(req)
+	resp, err := web.Do(req)
 	if err != nil {
 		return "", err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/membership"
@@ -72,9 +73,10 @@ func newWorld(t testing.TB) *world {
 	if w.ring, err = encryption.NewRing(time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	w.put(t, membership.Cluster{Authority: a, GossipKey: bytes.Repeat([]byte{7}, 32)}.Secret())
+	w.put(t, clusterkeys.Secret(a, bytes.Repeat([]byte{7}, 32)))
 	w.agent = w.token(t, pki.RoleAgent, time.Now().Add(time.Hour))
-	w.handler = membership.NewHandler(w, w.isAlive, func() []string { return []string{"https://192.0.2.1:6443"} },
+	servers := func() []consensus.Member { return []consensus.Member{{Name: "s1", Address: "192.0.2.1:6443"}} }
+	w.handler = membership.NewHandler(w, w.isAlive, servers,
 		netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("10.43.0.1"), join.Cluster{
 			ClusterCIDR: netip.MustParsePrefix("10.42.0.0/16"), ServiceCIDR: netip.MustParsePrefix("10.43.0.0/16"), Domain: "cluster.local",
 		}, func() encryption.Ring { return w.ring }, log)
@@ -82,6 +84,7 @@ func newWorld(t testing.TB) *world {
 	mux := http.NewServeMux()
 	mux.HandleFunc(join.PathCA, w.handler.CA)
 	mux.HandleFunc(join.PathJoin, w.handler.Join)
+	mux.HandleFunc(join.PathKeys, w.handler.Keys)
 	mux.HandleFunc(join.PathRenew, w.handler.Renew)
 	w.server = w.serve(t, mux, membership.ServerSubject("s1", netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("10.43.0.1")))
 	return w
@@ -131,7 +134,7 @@ func (w *world) token(t testing.TB, role string, expires time.Time) pki.Token {
 }
 
 func (w *world) join(token pki.Token, name, address string) (pki.Identity, join.Grant, error) {
-	return join.Join(context.Background(), []string{w.server.URL}, token, name, address)
+	return join.Join(context.Background(), []string{w.server.URL}, join.Applicant{Token: token, Name: name, Address: address})
 }
 
 func TestJoin(t *testing.T) {
@@ -177,6 +180,8 @@ func TestRefused(t *testing.T) {
 		"a name of the API":    {w.agent, "kubernetes.default.svc", "192.0.2.9", "a name of the API"},
 		"localhost":            {w.agent, "localhost", "192.0.2.9", "a name of the API"},
 		"alive":                {w.agent, "alive", "192.0.2.9", "choose another with --name"},
+		"a server's name":      {w.agent, "s1", "192.0.2.9", "the name of the server at 192.0.2.1"},
+		"a server's address":   {w.agent, "s1", "192.0.2.1", "a server's address"},
 		"no address":           {w.agent, "n1", "", "not an address"},
 		"a name for address":   {w.agent, "n1", "n1", "not an address"},
 		"loopback":             {w.agent, "n1", "127.0.0.1", "not an address"},
@@ -218,7 +223,7 @@ func TestNextServerIsAsked(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = dead.Close()
-	if _, _, err := join.Join(context.Background(), []string{"https://" + dead.Addr().String(), w.server.URL}, w.agent, "n1", "192.0.2.9"); err != nil {
+	if _, _, err := join.Join(context.Background(), []string{"https://" + dead.Addr().String(), w.server.URL}, join.Applicant{Token: w.agent, Name: "n1", Address: "192.0.2.9"}); err != nil {
 		t.Error(err)
 	}
 }
@@ -308,7 +313,7 @@ func TestSecretIsNeverSentToAStranger(t *testing.T) {
 		"too much":                 {config(evil), bytes.Repeat([]byte("x"), 2<<20)},
 	} {
 		url, told := middle(t, w, c.tls, c.ca)
-		if _, _, err := join.Join(context.Background(), []string{url}, w.agent, "n1", "192.0.2.9"); err == nil {
+		if _, _, err := join.Join(context.Background(), []string{url}, join.Applicant{Token: w.agent, Name: "n1", Address: "192.0.2.9"}); err == nil {
 			t.Errorf("%s: joined", name)
 		}
 		if got := told(); got != "" {
@@ -317,7 +322,7 @@ func TestSecretIsNeverSentToAStranger(t *testing.T) {
 	}
 	// A server of the cluster is told the secret, but cannot pass it on by a redirect.
 	url, told := middle(t, w, config(w.authority, auth.ServersGroup), w.authority.CertPEM)
-	if _, _, err := join.Join(context.Background(), []string{url}, w.agent, "n1", "192.0.2.9"); err == nil || told() == "" {
+	if _, _, err := join.Join(context.Background(), []string{url}, join.Applicant{Token: w.agent, Name: "n1", Address: "192.0.2.9"}); err == nil || told() == "" {
 		t.Errorf("a redirect was followed: %v", err)
 	}
 }

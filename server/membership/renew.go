@@ -1,22 +1,56 @@
 package membership
 
 import (
+	"crypto/x509"
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/clusterkeys"
 )
 
-// Renew signs a new certificate for the agent that shows a valid one. It takes all names from that one, and none from the
-// signing request. Only the address can change: see movedAddress.
+// isAgent reports whether a join has yielded the certificate. A node's certificate from a CertificateSigningRequest has no
+// address, and a role can approve that request.
+func isAgent(cert *x509.Certificate) bool {
+	return auth.FromCertificate(cert).In(auth.NodesGroup) && len(cert.IPAddresses) > 0 &&
+		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
+}
+
+// fromAgent looks at the connection, because a role can impersonate a node.
+func fromAgent(r *http.Request) bool {
+	return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && isAgent(r.TLS.PeerCertificates[0])
+}
+
+// Keys gives an agent the cluster's current CAs and gossip keys.
+func (h *Handler) Keys(w http.ResponseWriter, r *http.Request) {
+	if !fromAgent(r) {
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that shows its certificate gets the keys"})
+		return
+	}
+	if err := h.state.Linearize(r.Context()); err != nil { // older keys would take the agent back by a phase
+		writeFailure(w, err)
+		return
+	}
+	cluster, err := clusterkeys.Load(h.state.View())
+	if err != nil {
+		writeFailure(w, err)
+		return
+	}
+	admin.WriteJSON(w, http.StatusOK, cluster.Keys)
+}
+
+// Renew signs a new certificate for the agent or the administrator that shows a valid one. It takes all names from that
+// one, and none from the signing request. Only an agent's address can change: see movedAddress.
 func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
-	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 || !auth.FromCertificate(r.TLS.PeerCertificates[0]).In(auth.NodesGroup) {
-		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that shows its certificate can renew it"})
+	agent := fromAgent(r)
+	if user, _ := (auth.Certificates{}).Authenticate(r); !agent && !user.In(auth.AdminGroup) {
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent or an administrator can renew a certificate"})
 		return
 	}
 	csr, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
@@ -24,13 +58,13 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
 		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "the signing request cannot be read: " + err.Error()})
 		return
 	}
-	cluster, err := LoadCluster(h.state.View())
+	cluster, err := clusterkeys.Load(h.state.View())
 	if err != nil {
 		admin.WriteJSON(w, http.StatusServiceUnavailable, join.Refusal{Error: err.Error()})
 		return
 	}
 	old := *r.TLS.PeerCertificates[0] // a copy: the connection's other requests share it
-	if r.URL.Query().Has(join.RenewAddress) {
+	if agent && r.URL.Query().Has(join.RenewAddress) {
 		address, err := h.movedAddress(r, strings.TrimPrefix(old.Subject.CommonName, auth.NodePrefix))
 		if err != nil {
 			writeFailure(w, err)
@@ -43,6 +77,6 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
 		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: err.Error()})
 		return
 	}
-	h.log.Info("an agent's certificate was renewed", "user", old.Subject.CommonName, "addresses", old.IPAddresses)
+	h.log.Info("a certificate was renewed", "user", old.Subject.CommonName, "addresses", old.IPAddresses)
 	admin.WriteJSON(w, http.StatusOK, join.Renewal{Certificate: cert})
 }

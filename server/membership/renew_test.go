@@ -71,7 +71,7 @@ func TestRenewForAnotherAddress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(cert.Subject, cert.DNSNames, cert.IPAddresses); got != "CN=system:node:n1,O=system:nodes [n1] [192.0.2.20]" {
+	if got := fmt.Sprint(cert.Subject, cert.DNSNames, cert.IPAddresses); got != fmt.Sprint(parse(t, agent).Subject)+" [n1] [192.0.2.20]" {
 		t.Errorf("the certificate is for %s", got)
 	}
 }
@@ -79,10 +79,6 @@ func TestRenewForAnotherAddress(t *testing.T) {
 func TestRenew(t *testing.T) {
 	w := newWorld(t)
 	agent, _, err := w.join(w.agent, "n1", "192.0.2.9")
-	if err != nil {
-		t.Fatal(err)
-	}
-	admin, err := w.authority.Issue(pki.Subject{User: "admin", Groups: []string{"system:masters"}}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +101,12 @@ func TestRenew(t *testing.T) {
 	if _, err := renew(agent, []byte("no request")); err == nil {
 		t.Error("something was signed for no request")
 	}
-	if _, err := renew(pki.Identity{Pair: admin, AuthorityPEM: w.authority.CertPEM}, csr); err == nil {
-		t.Error("an administrator's certificate was renewed")
+	for name, subject := range map[string]pki.Subject{
+		"a user":                      {User: "ann"},
+		"a node by a signing request": {User: "system:node:n1", Groups: []string{"system:nodes"}},
+	} {
+		if _, err := renew(w.issue(t, subject, time.Now()), csr); err == nil {
+			t.Errorf("the certificate of %s was renewed", name)
+		}
 	}
 }

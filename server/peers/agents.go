@@ -18,12 +18,14 @@ import (
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
-// Transport reaches other nodes with this server's certificate. A peer that does not answer pings is given up, and
+// Transport reaches other nodes with this server's current certificate. A peer that does not answer pings is given up, and
 // the timeouts grow for a slow one.
-func Transport(c *tls.Config) *http.Transport {
-	t := client.NewTransport(c, 2*time.Second)
-	t.HTTP2.MaxReadFrameSize = 256 << 10 // each frame of a pod's log costs the agent a goroutine and a system call
-	return t
+func Transport(config func() *tls.Config) *client.Following {
+	return client.Follow(config, func(c *tls.Config) *http.Transport {
+		t := client.NewTransport(c, 2*time.Second)
+		t.HTTP2.MaxReadFrameSize = 256 << 10 // each frame of a pod's log costs the agent a goroutine and a system call
+		return t
+	})
 }
 
 // Agents reaches the agents of nodes.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -17,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/peers"
 )
@@ -38,10 +40,9 @@ type Config struct {
 	Store   *fsm.Store
 	Raft    *consensus.Server
 	Agents  *peers.Agents
-	// TLS dials servers and agents. GossipKey yields the proof that they require.
-	TLS       *tls.Config
-	GossipKey []byte
-	Log       *slog.Logger
+	// TLS dials servers and agents.
+	TLS func() *tls.Config
+	Log *slog.Logger
 }
 
 // Handler serves the upgrade of this server, and forwards the requests for any named server or node.
@@ -60,12 +61,16 @@ func Handler(cfg Config) http.Handler {
 		}))
 	}
 	// Uploads have their own connections, on which a ping may wait behind much data.
-	transport := client.NewTransport(cfg.TLS, peerTimeout)
-	transport.IdleConnTimeout = peerTimeout
+	transport := client.Follow(cfg.TLS, func(c *tls.Config) *http.Transport {
+		t := client.NewTransport(c, peerTimeout)
+		t.IdleConnTimeout = peerTimeout
+		return t
+	})
 	mux.HandleFunc(upgrade.Path+"/{role}/{name}", func(w http.ResponseWriter, r *http.Request) {
 		address, err := cfg.address(r.PathValue("role"), r.PathValue("name"))
-		if err == nil {
-			err = forward(w, r, transport, address, upgrade.Proof(cfg.GossipKey))
+		cluster, keysErr := clusterkeys.Load(cfg.Store.View())
+		if err = errors.Join(err, keysErr); err == nil {
+			err = forward(w, r, transport, address, upgrade.Proof(cluster.Gossip[0]))
 		}
 		if err != nil {
 			admin.WriteStatus(w, http.StatusBadGateway, err.Error())

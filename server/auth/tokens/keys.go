@@ -20,7 +20,8 @@ const (
 	typeKeys corev1.SecretType = "holt.dev/service-account-keys"
 )
 
-var secretKey = fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}
+// SecretKey names that Secret.
+var SecretKey = fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}
 
 // ErrNoKeys says that the keys are not in the state yet: the cluster is being made.
 var ErrNoKeys = errors.New("the cluster has no keys for tokens yet")
@@ -37,7 +38,7 @@ func (r Ring) Secret() (*corev1.Secret, error) {
 
 // Stored reports whether the state has keys.
 func Stored(v fsm.View) bool {
-	_, ok := v.Get(secretKey)
+	_, ok := v.Get(SecretKey)
 	return ok
 }
 
@@ -52,7 +53,7 @@ type parsed struct {
 
 // of returns the keys of a state, or ErrNoKeys.
 func (k *Keys) of(v fsm.View) (*parsed, error) {
-	o, ok := v.Get(secretKey)
+	o, ok := v.Get(SecretKey)
 	if !ok {
 		return nil, ErrNoKeys
 	}

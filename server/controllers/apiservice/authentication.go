@@ -9,16 +9,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
 )
 
 var configMap = fsm.Key{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: "extension-apiserver-authentication"}
 
-// NewAuthentication returns the controller of the ConfigMap extension-apiserver-authentication. clientCA is the cluster's
-// CA. proxyCA names the Secret whose ca.crt verifies the front proxy, and proxyName is the front proxy's common name.
-func NewAuthentication(clientCA []byte, proxyCA fsm.Key, proxyName string) controllers.Controller {
+// NewAuthentication returns the controller of the ConfigMap extension-apiserver-authentication. proxyCA names the
+// Secret whose CA verifies the front proxy, and proxyName is the front proxy's common name.
+func NewAuthentication(proxyCA fsm.Key, proxyName string) controllers.Controller {
 	relevant := func(_ fsm.View, o *fsm.Object) []fsm.Key {
-		if o.Key != configMap && o.Key != proxyCA {
+		if o.Key != configMap && o.Key != proxyCA && o.Key != clusterkeys.Key {
 			return nil
 		}
 		return []fsm.Key{configMap}
@@ -27,13 +28,13 @@ func NewAuthentication(clientCA []byte, proxyCA fsm.Key, proxyName string) contr
 		Name:    "cluster-authentication-trust-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{configMap.Resource: relevant, proxyCA.Resource: relevant},
 		Plan: func(v fsm.View, _ fsm.Key, _ time.Time) controllers.Plan {
-			secret, ok := v.Get(proxyCA)
-			if !ok {
+			proxy := clusterkeys.Bundle(v, proxyCA)
+			if len(proxy) == 0 {
 				return controllers.Plan{}
 			}
 			return publish(v, map[string]string{
-				"client-ca-file":                     string(clientCA),
-				"requestheader-client-ca-file":       string(secret.Value.(*corev1.Secret).Data["ca.crt"]),
+				"client-ca-file":                     string(clusterkeys.Bundle(v, clusterkeys.Key)),
+				"requestheader-client-ca-file":       string(proxy),
 				"requestheader-allowed-names":        fmt.Sprintf("[%q]", proxyName),
 				"requestheader-username-headers":     `["X-Remote-User"]`,
 				"requestheader-uid-headers":          `["X-Remote-Uid"]`,

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -21,12 +22,13 @@ const (
 		"It is not meant for anything else."
 )
 
-// New returns the controller. Its keys are namespaces; ca is the CA's certificate, PEM-encoded.
-func New(ca []byte) controllers.Controller {
+// New returns the controller. Its keys are namespaces.
+func New() controllers.Controller {
 	return controllers.Controller{
 		Name: "root-ca-certificate-publisher-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-			namespaces: controllers.Self,
+			namespaces:               controllers.Self,
+			clusterkeys.Key.Resource: controllers.AllOnChange(clusterkeys.Key, namespaces),
 			resource: func(_ fsm.View, o *fsm.Object) []fsm.Key {
 				if o.Name != name {
 					return nil
@@ -35,7 +37,7 @@ func New(ca []byte) controllers.Controller {
 			},
 		},
 		Plan: func(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
-			return plan(v, key, map[string]string{"ca.crt": string(ca)})
+			return plan(v, key, map[string]string{"ca.crt": string(clusterkeys.Bundle(v, clusterkeys.Key))})
 		},
 	}
 }

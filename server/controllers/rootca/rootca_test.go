@@ -12,13 +12,15 @@ import (
 
 func TestEveryNamespaceHasTheCertificate(t *testing.T) {
 	c := ct.New(t)
-	loop := c.Loop(rootca.New([]byte("PEM")))
+	bundle := "PEM"
+	c.SetCA(bundle)
+	loop := c.Loop(rootca.New())
 	check := func(namespaces int) {
 		t.Helper()
 		c.Settle(nil, loop)
 		all := ct.List[*corev1.ConfigMap](c)
 		for _, m := range all {
-			if m.Name != "kube-root-ca.crt" || len(m.Data) != 1 || m.Data["ca.crt"] != "PEM" || m.Annotations["kubernetes.io/description"] == "" {
+			if m.Name != "kube-root-ca.crt" || len(m.Data) != 1 || m.Data["ca.crt"] != bundle || m.Annotations["kubernetes.io/description"] == "" {
 				t.Errorf("%+v", m)
 			}
 		}
@@ -26,15 +28,18 @@ func TestEveryNamespaceHasTheCertificate(t *testing.T) {
 			t.Errorf("%d of %d", len(all), namespaces)
 		}
 	}
-	check(1)
+	check(2)
 	c.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "more"}})
-	check(2)
+	check(3)
 	ct.Edit(c, "kube-root-ca.crt", func(m *corev1.ConfigMap) { m.Data["ca.crt"], m.Data["more"] = "other", "x" })
-	check(2)
+	check(3)
 	ct.Edit(c, "kube-root-ca.crt", func(m *corev1.ConfigMap) { m.Annotations = nil })
-	check(2)
+	check(3)
 	c.Remove(ct.Get[*corev1.ConfigMap](c, "kube-root-ca.crt"))
-	check(2)
-	loop = c.Loop(rootca.New([]byte("PEM"))) // of the next leader
-	check(2)
+	check(3)
+	bundle = "two CAs"
+	c.SetCA(bundle)
+	check(3)
+	loop = c.Loop(rootca.New()) // of the next leader
+	check(3)
 }

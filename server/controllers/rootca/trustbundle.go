@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -22,15 +23,18 @@ const (
 
 // NewTrustBundle returns the controller that publishes the CA as the ClusterTrustBundle of the API's serving certificates.
 // It waits until the cluster uses trust bundles: an object of that kind shuts servers of release v0.1.0 out.
-func NewTrustBundle(ca []byte) controllers.Controller {
-	sum := sha256.Sum256(ca)
-	own := fsm.Key{Resource: bundles, Name: fmt.Sprintf("%s:%x", strings.ReplaceAll(servingSigner, "/", ":"), sum[:12])}
-	spec := certificatesv1.ClusterTrustBundleSpec{SignerName: servingSigner, TrustBundle: string(ca)}
-	dirty := func(fsm.View, *fsm.Object) []fsm.Key { return []fsm.Key{own} }
+func NewTrustBundle() controllers.Controller {
+	dirty := func(fsm.View, *fsm.Object) []fsm.Key { return []fsm.Key{{Resource: bundles}} }
 	return controllers.Controller{
 		Name: "kube-apiserver-serving-clustertrustbundle-publisher-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			bundles: dirty,
+			clusterkeys.Key.Resource: func(v fsm.View, o *fsm.Object) []fsm.Key {
+				if len(controllers.AllOnChange(clusterkeys.Key, bundles)(v, o)) == 0 {
+					return nil
+				}
+				return dirty(v, o)
+			},
 			"pods": func(v fsm.View, o *fsm.Object) []fsm.Key {
 				if !mountsBundle(o.Value.(*corev1.Pod)) {
 					return nil
@@ -39,6 +43,10 @@ func NewTrustBundle(ca []byte) controllers.Controller {
 			},
 		},
 		Plan: func(v fsm.View, _ fsm.Key, _ time.Time) (p controllers.Plan) {
+			ca := clusterkeys.Bundle(v, clusterkeys.Key)
+			sum := sha256.Sum256(ca)
+			own := fsm.Key{Resource: bundles, Name: fmt.Sprintf("%s:%x", strings.ReplaceAll(servingSigner, "/", ":"), sum[:12])}
+			spec := certificatesv1.ClusterTrustBundleSpec{SignerName: servingSigner, TrustBundle: string(ca)}
 			if _, found := v.Get(own); !found {
 				p.Create(bundles, &certificatesv1.ClusterTrustBundle{ObjectMeta: metav1.ObjectMeta{Name: own.Name}, Spec: spec})
 			}

@@ -17,7 +17,9 @@ import (
 func TestTheTrustBundleHoldsOnlyThePresentCA(t *testing.T) {
 	c := ct.New(t)
 	c.Create(ct.Pod("plain", nil))
-	c.Idle(c.Loop(rootca.NewTrustBundle(nil))) // the cluster can still go back to the release
+	c.SetCA("")
+	loop := c.Loop(rootca.NewTrustBundle())
+	c.Idle(loop) // the cluster can still go back to the release
 	pod := ct.Pod("mounts", nil)
 	pod.Spec.Volumes = []corev1.Volume{{Name: "trust", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
 		Sources: []corev1.VolumeProjection{{ClusterTrustBundle: &corev1.ClusterTrustBundleProjection{Name: new("any"), Path: "ca.crt"}}}}}}}
@@ -29,7 +31,8 @@ func TestTheTrustBundleHoldsOnlyThePresentCA(t *testing.T) {
 			t.Fatal(err)
 		}
 		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-		c.Settle(nil, c.Loop(rootca.NewTrustBundle(ca)))
+		c.SetCA(string(ca))
+		c.Settle(nil, loop)
 		if got := ct.List[*certificatesv1.ClusterTrustBundle](c); len(got) != 1 || got[0].Spec.TrustBundle != string(ca) {
 			t.Fatalf("bundles: %v", got)
 		}

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -21,22 +22,24 @@ const (
 // Signer makes the token of an account for a Secret. The same ones must always get the same token while the keys stay.
 type Signer interface {
 	Legacy(v fsm.View, sa *corev1.ServiceAccount, secret *corev1.Secret) (string, error)
+	// Outdated reports whether a key that is about to be dropped has signed the token.
+	Outdated(v fsm.View, token string) bool
 }
 
-// New returns the controller. Its keys are Secrets; ca is the CA's certificate, PEM-encoded.
-func New(signer Signer, ca []byte) controllers.Controller {
+// New returns the controller. Its keys are Secrets.
+func New(signer Signer) controllers.Controller {
 	return controllers.Controller{
 		Name: "service-account-token-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-			resource: func(_ fsm.View, o *fsm.Object) []fsm.Key {
-				if o.Value.(*corev1.Secret).Type != corev1.SecretTypeServiceAccountToken {
-					return nil
+			resource: func(v fsm.View, o *fsm.Object) []fsm.Key {
+				if o.Value.(*corev1.Secret).Type == corev1.SecretTypeServiceAccountToken {
+					return []fsm.Key{o.Key}
 				}
-				return []fsm.Key{o.Key}
+				return controllers.AllOnChange(clusterkeys.Key, resource)(v, o) // each phase of a rotation changes it
 			},
 			accounts: ofAccount,
 		},
-		Plan: func(v fsm.View, key fsm.Key, now time.Time) controllers.Plan { return plan(v, key, now, signer, ca) },
+		Plan: func(v fsm.View, key fsm.Key, now time.Time) controllers.Plan { return plan(v, key, now, signer) },
 	}
 }
 
@@ -52,7 +55,7 @@ func ofAccount(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer, ca []byte) controllers.Plan {
+func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
 	if !ok || stored.Value.GetDeletionTimestamp() != nil {
@@ -67,7 +70,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer, ca []byte) cont
 		p.Delete(resource, secret)
 		return p
 	}
-	missing := len(secret.Data[corev1.ServiceAccountTokenKey]) == 0
+	ca, have := clusterkeys.Bundle(v, clusterkeys.Key), string(secret.Data[corev1.ServiceAccountTokenKey])
+	missing := have == "" || signer.Outdated(v, have)
 	if !missing && bytes.Equal(secret.Data[corev1.ServiceAccountRootCAKey], ca) &&
 		len(secret.Data[corev1.ServiceAccountNamespaceKey]) > 0 && secret.Annotations[corev1.ServiceAccountUIDKey] != "" {
 		return p

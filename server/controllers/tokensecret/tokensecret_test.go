@@ -19,6 +19,8 @@ func (s *signer) Legacy(_ fsm.View, sa *corev1.ServiceAccount, secret *corev1.Se
 	return string(sa.UID) + "/" + secret.Name, s.err
 }
 
+func (s *signer) Outdated(_ fsm.View, token string) bool { return token == "outdated" }
+
 func account(name string) *corev1.ServiceAccount {
 	return &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: name}}
 }
@@ -34,7 +36,8 @@ func TestSecretsGetTokens(t *testing.T) {
 	c.Create(robot, account("other"), secret("first", "robot"))
 	plain := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "plain"}, Data: map[string][]byte{"a": []byte("b")}}
 	c.Create(plain)
-	loop := c.Loop(tokensecret.New(&signer{}, []byte("PEM")))
+	c.SetCA("PEM")
+	loop := c.Loop(tokensecret.New(&signer{}))
 	check := func(name string) {
 		t.Helper()
 		c.Settle(nil, loop)
@@ -49,6 +52,8 @@ func TestSecretsGetTokens(t *testing.T) {
 	check("second")
 	ct.Edit(c, "second", func(s *corev1.Secret) { s.Data = map[string][]byte{"ca.crt": []byte("old")} })
 	check("second")
+	ct.Edit(c, "second", func(s *corev1.Secret) { s.Data["token"] = []byte("outdated") })
+	check("second")
 	if s := ct.Get[*corev1.Secret](c, "plain"); len(s.Data) != 1 {
 		t.Errorf("another Secret was changed: %v", s.Data)
 	}
@@ -58,7 +63,7 @@ func TestSecretsGoWithTheirAccount(t *testing.T) {
 	c := ct.New(t)
 	robot := account("robot")
 	c.Create(robot, secret("mine", "robot"), secret("lost", "nobody"))
-	loop := c.Loop(tokensecret.New(&signer{}, nil))
+	loop := c.Loop(tokensecret.New(&signer{}))
 	c.Settle(nil, loop)
 	if all := ct.List[*corev1.Secret](c); len(all) != 1 || all[0].Name != "mine" {
 		t.Fatalf("%+v", all)
@@ -74,7 +79,7 @@ func TestSecretsGoWithTheirAccount(t *testing.T) {
 func TestFailureIsTold(t *testing.T) {
 	c := ct.New(t)
 	c.Create(account("robot"), secret("mine", "robot"))
-	c.Settle(nil, c.Loop(tokensecret.New(&signer{errors.New("no keys")}, nil)))
+	c.Settle(nil, c.Loop(tokensecret.New(&signer{errors.New("no keys")})))
 	events := ct.List[*corev1.Event](c)
 	if len(events) != 1 || events[0].Message != "no keys" {
 		t.Errorf("%+v", events)

@@ -1,0 +1,57 @@
+package server
+
+import (
+	"context"
+	"errors"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/aggregator"
+	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/clusterkeys"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/apiservice"
+	"github.com/holt-project/holt/server/controllers/rootca"
+	"github.com/holt-project/holt/server/controllers/tokensecret"
+	"github.com/holt-project/holt/server/peers"
+	"github.com/holt-project/holt/server/rotation"
+)
+
+// keyControllers publish the CA bundle and the tokens in Secrets, besides rootca.New. A rotation waits for them.
+func keyControllers(issuer *tokens.Authority) []controllers.Controller {
+	return []controllers.Controller{rootca.NewTrustBundle(), tokensecret.New(issuer),
+		apiservice.NewAuthentication(aggregator.AuthorityKey, aggregator.ProxyName)}
+}
+
+// newRotation wires the route of holt rotate.
+func newRotation(cfg *Config, m *member, agents *peers.Agents, issuer *tokens.Authority) *rotation.Handler {
+	h := &rotation.Handler{Store: m.store, Secrets: m.kinds.ByStore("secrets"), Linearize: m.log().Linearize, Propose: m.raft.Propose,
+		Members: m.raft.Members, Forwarder: admin.Forwarder{Leader: m.raft.Leader, Transport: m.servers()}, Agents: agents, Log: cfg.Log}
+	if !cfg.NoControllers {
+		h.Controllers = append(keyControllers(issuer), rootca.New())
+	}
+	return h
+}
+
+// newFollower wires the use of the cluster's keys by this server.
+func newFollower(cfg *Config, m *member, renewal *certificateRenewal) *rotation.Follower {
+	use := func(ctx context.Context, keys join.Keys) error {
+		err := m.gossip.SetKeys(keys.Gossip)
+		if err == nil {
+			err = cfg.saveGossipKeys(keys.Gossip)
+		}
+		return errors.Join(err, m.identity.Follow(ctx, keys.Trust, renewal.sign, renewal.save))
+	}
+	return &rotation.Follower{Store: m.store, Linearize: m.log().Linearize, Use: use, Disconnect: m.identity.Disconnect,
+		ClusterID: m.clusterID, Log: cfg.Log}
+}
+
+// neededFeatures keeps the released servers out of a cluster that they would take for another cluster.
+func neededFeatures(v fsm.View) []consensus.Feature {
+	if cluster, err := clusterkeys.Load(v); err == nil && cluster.NeedsRotation() {
+		return []consensus.Feature{consensus.KeyRotation}
+	}
+	return nil
+}
