@@ -60,10 +60,15 @@ func confirmRecovery(cmd *cobra.Command, s server.Survivor, yes bool) error {
 	if yes {
 		return nil
 	}
+	return askYes(cmd, "Type yes to do it: ")
+}
+
+// askYes fails unless a person at the terminal types yes.
+func askYes(cmd *cobra.Command, question string) error {
 	if _, err := unix.IoctlGetTermios(int(os.Stdin.Fd()), unix.TCGETS); err != nil {
 		return errors.New("nothing was changed: say --yes to do it")
 	}
-	_, _ = fmt.Fprint(out, "Type yes to do it: ")
+	_, _ = fmt.Fprint(cmd.OutOrStdout(), question)
 	answer, err := readLine(cmd.Context(), cmd.InOrStdin())
 	if err != nil || strings.TrimSpace(answer) != "yes" {
 		return errors.Join(errors.New("nothing was changed"), err)

@@ -61,7 +61,7 @@ func Up(ctx context.Context, p Programs, name string, size Size, log *slog.Logge
 		return nil, err
 	}
 	c := &Cluster{Local: s, programs: p, clients: map[string]*client.Client{}}
-	if err := c.connect(ctx); err != nil {
+	if err := c.Connect(ctx); err != nil {
 		return nil, errors.Join(err, s.Down(context.WithoutCancel(ctx)))
 	}
 	if err := c.awaitAgents(ctx); err != nil {
@@ -82,8 +82,8 @@ func (c *Cluster) awaitAgents(ctx context.Context) error {
 	return nil
 }
 
-// connect makes the clients, with the administrator's certificate.
-func (c *Cluster) connect(ctx context.Context) error {
+// Connect makes the clients from the cluster's kubeconfig. Call it again after that file has changed.
+func (c *Cluster) Connect(ctx context.Context) error {
 	var err error
 	if c.hosts, err = c.Local.Hosts(ctx); err != nil {
 		return err

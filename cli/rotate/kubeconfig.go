@@ -1,0 +1,87 @@
+package rotate
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/membership"
+)
+
+func connect(ctx context.Context, paths, userAgent string) (*client.Client, error) {
+	current, err := kubeconfig.Load(paths)
+	if err != nil {
+		return nil, err
+	}
+	return current.ConnectAll(ctx, userAgent)
+}
+
+// switchKubeconfig goes on with a kubeconfig of the new CA. A server renews its own admin.kubeconfig, and an earlier run may
+// have written NewKubeconfig. Otherwise it writes that file.
+func (r *run) switchKubeconfig(ctx context.Context) error {
+	authority, err := r.api.Fetch(ctx, join.PathCA)
+	if err != nil {
+		return err
+	}
+	path := r.Kubeconfig
+	if !hasAuthority(path, authority) {
+		path = r.NewKubeconfig
+	}
+	if !hasAuthority(path, authority) {
+		if err := r.writeKubeconfig(ctx, authority); err != nil {
+			return err
+		}
+	}
+	api, err := connect(ctx, path, r.UserAgent)
+	if err != nil {
+		return err
+	}
+	r.api.Close()
+	r.api = api
+	if _, err := r.ask(ctx, nil); err != nil {
+		return fmt.Errorf("%s does not work: %w", path, err)
+	}
+	r.Kubeconfig = path
+	fmt.Fprintf(r.Out, "The kubeconfig %s has the new CA, and works. Use it from now on.\n", path)
+	return nil
+}
+
+func hasAuthority(paths string, authority []byte) bool {
+	current, err := kubeconfig.Load(paths)
+	return err == nil && current.IsOf(authority)
+}
+
+func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
+	if _, err := os.Lstat(r.NewKubeconfig); err == nil {
+		return fmt.Errorf("%s exists: move it aside, or name another file with --new-kubeconfig", r.NewKubeconfig)
+	}
+	csr, key, err := pki.NewRequest()
+	if err != nil {
+		return err
+	}
+	cert, err := join.Renew(ctx, r.api, csr, nil)
+	if err != nil {
+		return err
+	}
+	var list membership.MemberList
+	if err := r.api.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &list); err != nil {
+		return err
+	}
+	servers := map[string]string{}
+	for _, m := range list.Members {
+		servers[m.Name] = "https://" + m.Address
+	}
+	id := pki.Identity{Pair: pki.Pair{CertPEM: cert, KeyPEM: key}, AuthorityPEM: authority}
+	content, err := kubeconfig.WithServers(id.Kubeconfig(r.api.Servers()[0], auth.AdminUser), servers)
+	if err != nil {
+		return err
+	}
+	return datadir.WriteFile(r.NewKubeconfig, content)
+}

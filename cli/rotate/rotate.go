@@ -1,0 +1,186 @@
+package rotate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/rotation"
+)
+
+const (
+	poll = 500 * time.Millisecond
+	// quiet is how long a phase may wait before the command says for what. It says so again after repeat, if that has changed.
+	quiet, repeat = 2 * time.Second, 5 * time.Second
+	// patience is how long Force still waits in each phase.
+	patience = 10 * time.Second
+	// giveUp is how long the servers may fail to answer.
+	giveUp = 2 * time.Minute
+)
+
+// Options are the arguments of holt rotate.
+type Options struct {
+	// Keys are the keys to replace, sorted. Without any, Run only goes on with the rotation that is under way.
+	Keys []string
+	// Kubeconfig is the administrator's. NewKubeconfig is written if that has the old CA.
+	Kubeconfig, NewKubeconfig string
+	UserAgent                 string
+	// Force does not wait for silent nodes, nor for pods.
+	Force bool
+	// TokenGrace is the time that programs get to read their new token.
+	TokenGrace time.Duration
+	// Confirm asks whether the old keys may be dropped.
+	Confirm func() bool
+	Out     io.Writer
+}
+
+// run is one call of Run.
+type run struct {
+	Options
+	api *client.Client
+	// entered is when this run found the current phase.
+	entered time.Time
+}
+
+// Run takes the rotation to its end, or to the question that Options.Confirm denies.
+func Run(ctx context.Context, o Options) (err error) {
+	r := &run{Options: o}
+	if r.api, err = connect(ctx, o.Kubeconfig, o.UserAgent); err != nil {
+		return err
+	}
+	defer func() { r.api.Close() }() // r.api changes with the kubeconfig
+	status, err := r.ask(ctx, nil)
+	state := status.State
+	switch {
+	case err != nil:
+		return err
+	case state.Phase == rotation.None && len(o.Keys) == 0:
+		fmt.Fprintln(o.Out, "No rotation is under way. To begin one, run: holt rotate all")
+		return nil
+	case state.Phase != rotation.None && len(o.Keys) > 0 && !slices.Equal(o.Keys, state.Keys):
+		return fmt.Errorf("a rotation of %s is under way: finish it first, with holt rotate", strings.Join(state.Keys, ", "))
+	}
+	for {
+		r.entered = time.Now()
+		r.announce(state)
+		if state.Phase == rotation.Use {
+			if err := r.prepareDrop(ctx, state); err != nil {
+				return err
+			}
+		}
+		if state, err = r.await(ctx, state.Phase, true); err != nil {
+			return fmt.Errorf("%w; to go on, run: %s", err, r.resume())
+		}
+		if state.Phase == rotation.None {
+			fmt.Fprintln(o.Out, "Done. Older backups have the old keys, so save a new one: holt snapshot save")
+			return nil
+		}
+	}
+}
+
+func (r *run) announce(s rotation.State) {
+	if text, ok := map[rotation.Phase]string{
+		rotation.Add:  "Phase 1 of 3: all machines and pods learn the new keys (%s).\n",
+		rotation.Use:  "Phase 2 of 3: the new keys sign and encrypt (%s).\n",
+		rotation.Drop: "Phase 3 of 3: the old keys are dropped (%s).\n",
+	}[s.Phase]; ok {
+		fmt.Fprintf(r.Out, text, strings.Join(s.Keys, ", "))
+	}
+}
+
+func (r *run) resume() string { return "holt rotate --kubeconfig " + r.Kubeconfig }
+
+// prepareDrop returns once nothing in the cluster needs the old keys, and the administrator has agreed.
+func (r *run) prepareDrop(ctx context.Context, s rotation.State) error {
+	if now, err := r.await(ctx, rotation.Use, false); err != nil || now.Phase != rotation.Use {
+		return err
+	}
+	renewed := time.Now()
+	if s.Has(rotation.CA) {
+		if err := r.switchKubeconfig(ctx); err != nil {
+			return fmt.Errorf("the old CA stays, because you have no new kubeconfig: %w", err)
+		}
+		fmt.Fprintln(r.Out, "Dropping the old CA ends all join tokens, the exec sessions and kubeconfigs from before phase 2, "+
+			"and copies of admin.kubeconfig.")
+	}
+	if s.Has(rotation.Token) {
+		fmt.Fprintln(r.Out, "Dropping the old token key ends the service account tokens that were copied out of the cluster or into variables.")
+	}
+	if (s.Has(rotation.CA) || s.Has(rotation.Token)) && !r.Confirm() {
+		return fmt.Errorf("the old keys are still trusted; to drop them, run: %s --yes", r.resume())
+	}
+	if left := r.TokenGrace - time.Since(renewed); s.Has(rotation.Token) && left > 0 {
+		fmt.Fprintf(r.Out, "Programs in pods get %s to read their new tokens.\n", left.Round(time.Second))
+		sleep.For(ctx, left)
+	}
+	return ctx.Err()
+}
+
+// await returns when nothing is behind the phase. With advance it also begins the next phase.
+func (r *run) await(ctx context.Context, phase rotation.Phase, advance bool) (rotation.State, error) {
+	said, sayAfter := "", time.Now().Add(quiet)
+	for {
+		force := r.Force && time.Since(r.entered) >= patience
+		var step *rotation.Step
+		if advance {
+			step = &rotation.Step{From: phase, Keys: r.Keys, Force: force}
+		}
+		s, err := r.ask(ctx, step)
+		if err != nil || s.Phase != phase || !advance && (s.Waiting == 0 || force && s.Waits[0].Optional) {
+			return s.State, err
+		}
+		if text := describe(s); text != said && time.Now().After(sayAfter) {
+			said, sayAfter = text, time.Now().Add(repeat)
+			fmt.Fprint(r.Out, text)
+		}
+		if !sleep.For(ctx, poll) {
+			return s.State, ctx.Err()
+		}
+	}
+}
+
+func describe(s rotation.Status) (text string) {
+	for _, w := range s.Waits {
+		text += fmt.Sprintf("  waiting for %s: %s\n", w.For, w.Why)
+	}
+	if more := s.Waiting - len(s.Waits); more > 0 {
+		text += fmt.Sprintf("  and for %d more\n", more)
+	}
+	return text
+}
+
+// ask sends the step, or without a step reads the status. Both may be repeated, so it outlasts the loss of a server.
+func (r *run) ask(ctx context.Context, step *rotation.Step) (rotation.Status, error) {
+	req := client.Request{Method: http.MethodGet, Path: rotation.Path}
+	if step != nil {
+		req.Method, req.Body = http.MethodPost, step
+	}
+	for began, said := time.Now(), false; ; {
+		var s rotation.Status
+		err := r.api.Do(ctx, req, &s)
+		var status apierrors.APIStatus
+		switch {
+		case apierrors.IsNotFound(err):
+			return s, errors.New("the servers cannot rotate keys: upgrade the cluster first, with holt upgrade")
+		case client.IsUnknownAuthority(err):
+			return s, fmt.Errorf("the cluster has dropped the CA of %s: use the new kubeconfig, or a server's admin.kubeconfig", r.Kubeconfig)
+		case err == nil, errors.As(err, &status) && status.Status().Code < 500, time.Since(began) > giveUp:
+			return s, err
+		case !said && time.Since(began) > quiet:
+			said = true
+			fmt.Fprintf(r.Out, "  waiting for the servers: %v\n", err)
+		}
+		if !sleep.For(ctx, poll) {
+			return s, ctx.Err()
+		}
+	}
+}

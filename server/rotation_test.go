@@ -1,0 +1,117 @@
+package server_test
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/cli/rotate"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/rotation"
+)
+
+func rotateKeys(t *testing.T, c server.Config, confirm bool, keys ...string) error {
+	return rotate.Run(t.Context(), rotate.Options{Keys: keys, Kubeconfig: filepath.Join(c.DataDir, "admin.kubeconfig"),
+		UserAgent: "test", Confirm: func() bool { return confirm }, Out: io.Discard})
+}
+
+// keysOf returns the values that a rotation may change.
+func keysOf(t *testing.T, c server.Config) map[string]string {
+	all, admin := map[string]string{}, api(t, c)
+	for _, name := range []string{"holt-cluster", "holt-front-proxy", "holt-service-account-keys", "robot"} {
+		var s corev1.Secret
+		testkit.Must(t, admin.Get(t.Context(), secrets, "kube-system", name, &s))
+		for field, value := range s.Data {
+			all[name+"/"+field] = string(value)
+		}
+	}
+	return all
+}
+
+func TestEachKeyIsRotatedAlone(t *testing.T) {
+	t.Parallel()
+	c := config(t, "s1")
+	run(t, c)
+	admin := api(t, c)
+	eventually(t, func() bool {
+		return admin.Get(t.Context(), corev1.SchemeGroupVersion.WithResource("serviceaccounts"), "kube-system", "default", &corev1.ServiceAccount{}) == nil
+	})
+	testkit.Must(t, admin.Create(t.Context(), secrets, &corev1.Secret{Type: corev1.SecretTypeServiceAccountToken,
+		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "robot", Annotations: map[string]string{corev1.ServiceAccountNameKey: "default"}}}))
+	eventually(t, func() bool { return keysOf(t, c)["robot/token"] != "" })
+	for key, want := range map[string]string{
+		rotation.Gossip: "holt-cluster/gossip.key",
+		rotation.Token:  "holt-service-account-keys/keys.pem robot/token",
+		rotation.CA: "holt-cluster/ca.crt holt-cluster/ca.key holt-cluster/ca.lineage holt-front-proxy/ca.crt holt-front-proxy/ca.key " +
+			"robot/ca.crt",
+	} {
+		before := keysOf(t, c)
+		testkit.Must(t, rotateKeys(t, c, true, key))
+		for field, value := range keysOf(t, c) {
+			old := before[field]
+			if stays := old != "" && strings.Contains(value, old); stays == strings.Contains(want, field) {
+				t.Errorf("after the rotation of %s, the old %s stays: %t", key, field, stays)
+			}
+		}
+	}
+}
+
+// TestServersAfterRotations joins, restarts and moves servers whose folders and flags are older than the CA.
+func TestServersAfterRotations(t *testing.T) {
+	t.Parallel()
+	first := config(t, "s1")
+	stopFirst := run(t, first)
+	firstCA, err := api(t, first).Fetch(t.Context(), join.PathCA)
+	testkit.Must(t, err)
+	if err := rotateKeys(t, first, false, rotation.CA, rotation.Gossip); err == nil || !strings.Contains(err.Error(), "--yes") {
+		t.Fatalf("without a confirmation: %v", err)
+	}
+	if err := rotateKeys(t, first, true, rotation.Token); err == nil || !strings.Contains(err.Error(), "is under way") {
+		t.Errorf("a second rotation: %v", err)
+	}
+	second := config(t, "s2")
+	second.Token, second.Join = readToken(t, first, "server-token"), api(t, first).Servers()
+	stopSecond := run(t, second) // in phase 2, with a token of the old CA
+	testkit.Must(t, rotateKeys(t, second, true))
+	testkit.Must(t, rotateKeys(t, first, true, rotation.Keys...))
+
+	stopSecond()
+	second.Bind = config(t, "").Bind
+	run(t, second)
+	testkit.Must(t, api(t, second).Create(t.Context(), configMaps, note("moved")))
+	stopFirst()
+	run(t, first)
+
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(firstCA)
+	pod, err := client.New(second.Join, &tls.Config{RootCAs: roots}, "test")
+	testkit.Must(t, err)
+	defer pod.Close()
+	current, err := pod.Fetch(t.Context(), join.PathCA)
+	if err != nil || bytes.Equal(current, firstCA) {
+		t.Fatalf("a client that has only the first CA: %v", err)
+	}
+
+	token, err := pki.NewToken(pki.RoleServer, "")
+	testkit.Must(t, err)
+	testkit.Must(t, api(t, first).Create(t.Context(), secrets, membership.TokenSecret(token, time.Time{})))
+	released := join.Request{TokenID: token.ID, Secret: token.Secret, Role: token.Role, Name: "s3", Address: "127.0.0.3"}
+	err = pod.Do(t.Context(), client.Request{Method: http.MethodPost, Path: join.PathJoin, Body: released}, nil)
+	if err == nil || !strings.Contains(err.Error(), "install the version that the servers run") {
+		t.Errorf("a server of a release: %v", err)
+	}
+}
