@@ -1,0 +1,47 @@
+package protected
+
+import (
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+)
+
+// Namespace holds all protected objects.
+const Namespace = metav1.NamespaceSystem
+
+var (
+	secretNames = []string{
+		"holt-cluster",              // the CA's key and the gossip key
+		"holt-front-proxy",          // the key with which servers name users to extension API servers
+		"holt-service-account-keys", // the keys that sign tokens
+		"holt-keyring",              // the IDs of the encryption keys
+	}
+	secretPrefixes = []string{
+		"holt-token-",        // join tokens
+		"holt-revoked-",      // revoked certificates
+		"holt-node-",         // the machine that has a node's name
+		"holt-acme-account-", // the keys of ACME accounts, which can revoke the certificates of all sites
+	}
+)
+
+// removedServers begins the names of the ConfigMaps that keep removed servers out.
+const removedServers = "holt-removed-"
+
+// Hidden reports whether only administrators and servers may read the object. A hidden object is also Locked.
+func Hidden(k fsm.Key) bool {
+	return MayHide(k.Resource, k.Namespace) && k.Namespace != "" && (slices.Contains(secretNames, k.Name) ||
+		slices.ContainsFunc(secretPrefixes, func(prefix string) bool { return strings.HasPrefix(k.Name, prefix) }))
+}
+
+// Locked reports whether only administrators and servers may create, change or delete the object.
+func Locked(k fsm.Key) bool {
+	return Hidden(k) || k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
+}
+
+// MayHide reports whether a collection can hold hidden objects. The empty namespace means all namespaces.
+func MayHide(resource, namespace string) bool {
+	return resource == "secrets" && (namespace == Namespace || namespace == "")
+}
