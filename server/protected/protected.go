@@ -12,6 +12,9 @@ import (
 // Namespace holds all protected objects.
 const Namespace = metav1.NamespaceSystem
 
+// Refusal is the reason that other callers get.
+const Refusal = "no role reaches the cluster's own keys and revocations: use a server's admin.kubeconfig, without --as"
+
 var (
 	secretNames = []string{
 		"holt-cluster",              // the CA's key and the gossip key
@@ -22,7 +25,6 @@ var (
 	secretPrefixes = []string{
 		"holt-token-",        // join tokens
 		"holt-revoked-",      // revoked certificates
-		"holt-node-",         // the machine that has a node's name
 		"holt-acme-account-", // the keys of ACME accounts, which can revoke the certificates of all sites
 	}
 )

@@ -13,7 +13,7 @@ func TestTheNameDecides(t *testing.T) {
 	}{
 		{"secrets", Namespace, "holt-cluster", true, true},
 		{"secrets", Namespace, "holt-token-7478d714", true, true},
-		{"secrets", Namespace, "holt-node-a", true, true},
+		{"secrets", Namespace, "holt-revoked-00ff", true, true},
 		{"secrets", Namespace, "holt-acme-account-00ff", true, true},
 		{"configmaps", Namespace, "holt-removed-00ff", false, true},
 		{"secrets", Namespace, "holt-acme", false, false}, // the operator's settings, which a pipeline may manage
