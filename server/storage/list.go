@@ -126,8 +126,10 @@ func (s *selector) page(ctx context.Context, at snapshot, from fsm.Key, limit in
 	p.Continue = encodeToken(int64(p.Revision), next)
 	if s.all() {
 		rest := int64(0)
-		for range at.ListFrom(s.resource, s.Namespace, next) {
-			rest++
+		for o := range at.ListFrom(s.resource, s.Namespace, next) {
+			if !s.omits(o.Key) {
+				rest++
+			}
 		}
 		p.Remaining = &rest
 	}

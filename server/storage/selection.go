@@ -18,7 +18,11 @@ import (
 type Scope struct {
 	Kind      *kinds.Kind
 	Namespace string
+	// Omit, unless nil, selects objects that the caller does not get. They are in no page, count, event or continue token.
+	Omit func(fsm.Key) bool
 }
+
+func (sc Scope) omits(k fsm.Key) bool { return sc.Omit != nil && sc.Omit(k) }
 
 const (
 	fieldName      = "metadata.name"
@@ -146,7 +150,7 @@ func (s *selector) in(ctx context.Context, at snapshot, from fsm.Key) iter.Seq[*
 	return func(yield func(*fsm.Object) bool) {
 		s.prefetch(ctx, at, from)
 		for o := range s.candidates(at, from) {
-			if s.matches(ctx, o.Value) && !yield(o) {
+			if !s.omits(o.Key) && s.matches(ctx, o.Value) && !yield(o) {
 				return
 			}
 		}

@@ -187,6 +187,9 @@ func (w *Watcher) translate(ctx context.Context, changes []fsm.Event) []Event {
 // event is what a change means to someone who sees only what the selectors let through. Its type is empty if that is
 // nothing.
 func (s *selector) event(ctx context.Context, c fsm.Event) Event {
+	if s.omits(c.Object.Key) {
+		return Event{}
+	}
 	is := c.Type != fsm.Deleted && s.matches(ctx, c.Object.Value)
 	was := c.Prev != nil && s.matches(ctx, c.Prev.Value)
 	e := Event{Object: c.Object, Prev: c.Prev, Revision: c.Object.Revision}
