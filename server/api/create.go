@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/protected"
 	"github.com/holt-project/holt/server/writepath"
 )
 
@@ -94,6 +95,11 @@ func (r *request) matchNamespace(obj fsm.Value) error {
 func (wr *writer) createOne(ctx context.Context, r *request, obj fsm.Value, dry bool) (response, error) {
 	view := wr.store.View()
 	key := r.kind.Key(obj.GetNamespace(), obj.GetName())
+	if !r.user.Trusted && protected.Locked(key) { // the authorizer does not see the name of a new object
+		asked := r.info.attributes(r.user)
+		asked.Name = key.Name
+		return response{}, errForbidden(asked, protected.Refusal)
+	}
 	if err := checkDefined(view, r.kind); err != nil {
 		return response{}, err
 	}

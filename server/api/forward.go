@@ -11,6 +11,7 @@ import (
 	"net/http/httptrace"
 	"net/textproto"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,8 @@ const (
 	headerGroup  = "X-Remote-Group"
 	headerExtra  = "X-Remote-Extra-"
 	headerPrefix = "X-Remote-"
+	// headerTrusted is the user's field Trusted, as "true" or "false".
+	headerTrusted = "X-Holt-Trusted"
 	// headerUndone marks a response that is not for the client: the forwarding server tries again. Its values follow.
 	headerUndone = "X-Holt-Undone"
 
@@ -45,6 +48,8 @@ func fromServer(r *http.Request, u auth.User) bool {
 
 func remoteUser(h http.Header) auth.User {
 	u := auth.User{Name: h.Get(headerUser), UID: h.Get(headerUID), Groups: h.Values(headerGroup)}
+	// Releases up to v0.2.0 lack the header. Their administrators must keep working, and these servers show the keys themselves.
+	u.Trusted = u.Privileged() && h.Get(headerTrusted) != "false"
 	for k, values := range h {
 		if name, ok := strings.CutPrefix(k, headerExtra); ok {
 			key, err := url.PathUnescape(strings.ToLower(name))
@@ -301,6 +306,7 @@ func (f *forwarder) forwarded(ctx context.Context, r *request, address string) (
 	}
 	out.Header.Set(headerAuditID, r.id)
 	setRemoteUser(out.Header, r.user)
+	out.Header.Set(headerTrusted, strconv.FormatBool(r.user.Trusted))
 	if r.attempt.named() {
 		out.Header.Set(headerAttempt, r.attempt.header())
 	}

@@ -59,6 +59,33 @@ func TestForwardedForNobody(t *testing.T) {
 	leader.must("GET", configMaps+"/a", "", 404)
 }
 
+// The leader believes what the follower has found out. A follower of v0.2.0 says nothing, and then the groups decide.
+func TestForwardedTrust(t *testing.T) {
+	leader, follower := pair(t, plain)
+	for _, c := range []struct {
+		group  string
+		header []string
+		want   bool
+	}{
+		{auth.AdminGroup, []string{"true"}, true}, {auth.AdminGroup, []string{"false"}, false},
+		{auth.AdminGroup, nil, true}, {"people", nil, false},
+	} {
+		r, err := http.NewRequestWithContext(t.Context(), "DELETE", "https://"+follower.log.address+configMaps+"/a", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header = http.Header{"X-Remote-User": {"jane"}, "X-Remote-Group": {c.group}, "X-Holt-Trusted": c.header}
+		res, err := follower.cfg.Forward.RoundTrip(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		if got := leader.authz.asked[len(leader.authz.asked)-1].User; got.Name != "jane" || got.Trusted != c.want {
+			t.Errorf("%+v: the leader saw %+v", c, got)
+		}
+	}
+}
+
 func TestWritesAreForwarded(t *testing.T) {
 	leader, follower := pair(t, plain)
 	follower.must("POST", configMaps, configMap("a", "1"), 201, "Test-User", "jane")

@@ -14,12 +14,23 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/protected"
 	"github.com/holt-project/holt/server/storage"
 )
 
-// scope returns the kind and namespace of a request for a collection.
+// scope returns the objects that a request for a collection is about. Protected objects are left out and not refused, so
+// that add-ons can list and watch all Secrets.
 func (r *request) scope() storage.Scope {
-	return storage.Scope{Kind: r.kind, Namespace: r.key().Namespace}
+	key := r.key()
+	scope := storage.Scope{Kind: r.kind, Namespace: key.Namespace}
+	switch {
+	case r.user.Trusted:
+	case r.info.write():
+		scope.Omit = protected.Locked
+	case protected.MayHide(key.Resource, key.Namespace):
+		scope.Omit = protected.Hidden
+	}
+	return scope
 }
 
 // selectName narrows a watch to the object that its path names, if any: it was allowed for that one alone.

@@ -95,8 +95,8 @@ func authorizer(t *testing.T) *auth.Authorizer { return auth.NewAuthorizer(store
 func user(name string, groups ...string) auth.User { return auth.User{Name: name, Groups: groups} }
 
 var (
-	admin     = user("admin", "system:authenticated", auth.AdminGroup)
-	server    = user("system:holt:server:s1", "system:authenticated", auth.ServersGroup)
+	admin     = auth.User{Name: "admin", Groups: []string{"system:authenticated", auth.AdminGroup}, Trusted: true}
+	server    = auth.User{Name: "system:holt:server:s1", Groups: []string{"system:authenticated", auth.ServersGroup}, Trusted: true}
 	nobody    = user(auth.Anonymous, "system:unauthenticated")
 	somebody  = user("bob", "system:authenticated")
 	agent     = user("system:node:n1", "system:authenticated", auth.NodesGroup)

@@ -2,10 +2,12 @@ package auth
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/server/protected"
 )
 
 // Rules decide about everything that the Authorizer has no opinion of its own about.
@@ -15,7 +17,7 @@ type Rules interface {
 }
 
 // Authorizer decides by the groups of the user, by what a node needs, and then by rules. A request is allowed if one
-// of them allows it.
+// of them allows it. Only a Trusted user gets protected objects and Holt's own paths.
 type Authorizer struct {
 	view  func() fsm.View
 	rules Rules
@@ -27,8 +29,10 @@ func NewAuthorizer(view func() fsm.View, rules Rules) *Authorizer { return &Auth
 // Authorize reports whether the request is allowed.
 func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool, reason string) {
 	switch {
-	case a.User.Privileged(), !a.ResourceRequest && public(a.Verb, a.Path):
+	case a.User.Trusted, !a.ResourceRequest && public(a.Verb, a.Path):
 		return true, ""
+	case a.ResourceRequest && asksForProtected(a):
+		return false, protected.Refusal
 	case !a.ResourceRequest && a.Path == "/holt/v1/renew" && a.Verb == "post" && a.User.In(NodesGroup):
 		return true, ""
 	case !a.ResourceRequest && a.Path == "/holt/v1/nodekeys" && a.Verb == "get" && a.User.In(NodesGroup):
@@ -43,7 +47,9 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		}
 		return allowed, reason
 	case !a.ResourceRequest && strings.HasPrefix(a.Path, ownPaths):
-		return false, "only administrators and servers may"
+		return false, "only administrators and servers may: use a server's admin.kubeconfig, without --as"
+	case a.User.Privileged():
+		return true, ""
 	case a.User.Name == Anonymous, a.User.In(UnauthenticatedGroup): // no rule opens anything to who has no identity
 		return false, ""
 	}
@@ -58,6 +64,19 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		reason = strings.TrimSuffix(refused+"\n"+reason, "\n")
 	}
 	return allowed, reason
+}
+
+// asksForProtected reports whether the request names a protected object, or selects the join tokens. An empty list would
+// make holt token say that a valid token does not exist. The API checks new objects, and filters all other collections.
+func asksForProtected(a Attributes) bool {
+	key := fsm.Key{Resource: a.Resource, Namespace: a.Namespace, Name: a.Name}
+	switch {
+	case a.Group != "" || a.Namespace != protected.Namespace:
+		return false
+	case !slices.Contains(reads, a.Verb):
+		return protected.Locked(key)
+	}
+	return protected.Hidden(key) || a.Resource == "secrets" && asksFor(a.Fields, "type", "holt.dev/join-token")
 }
 
 // ownPaths begin what Holt serves beside Kubernetes' API: keys, snapshots, members. A rule for all URLs, which monitoring

@@ -27,6 +27,7 @@ type Requests struct {
 // revoked certificate.
 func (a Requests) Authenticate(r *http.Request) (User, error) {
 	user, err := a.Certificates.Authenticate(r)
+	user.Trusted = user.Privileged()
 	if a.View != nil && user.Name != Anonymous {
 		if err := Refusal(a.View(), a.ClusterID, r.TLS.VerifiedChains[0][0]); err != nil {
 			return User{}, err

@@ -199,12 +199,12 @@ func volume(v *corev1.Volume, resource string) []string {
 	return names
 }
 
-// asksFor reports whether a selector leaves only objects whose field is the node.
-func asksFor(selector, field, node string) bool {
+// asksFor reports whether a selector leaves only objects whose field has the wanted value.
+func asksFor(selector, field, wanted string) bool {
 	s, err := fields.ParseSelector(selector)
 	if err != nil {
 		return false
 	}
 	value, exact := s.RequiresExactMatch(field)
-	return exact && value == node
+	return exact && value == wanted
 }

@@ -9,6 +9,9 @@ type User struct {
 	Groups []string
 	// Extra is what the authenticator knows besides, by key.
 	Extra map[string][]string
+	// Trusted says that the client itself has shown the certificate of an administrator or a server. Only such a user reaches
+	// the cluster's own keys. Privileged is not enough, because a role can allow impersonating its groups.
+	Trusted bool
 }
 
 // In reports whether the user is a member of group.
@@ -21,7 +24,7 @@ func (u User) In(group string) bool {
 	return false
 }
 
-// Privileged reports whether the user may do everything, whatever the rules say.
+// Privileged reports whether the user may do everything that a role can allow, whatever the rules say.
 func (u User) Privileged() bool { return u.In(AdminGroup) || u.In(ServersGroup) }
 
 // The groups and names that the API itself knows.

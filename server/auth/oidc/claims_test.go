@@ -23,7 +23,7 @@ func TestClaims(t *testing.T) {
 	i, other := oidctest.Start(t), oidctest.Start(t)
 	a := start(t, configured(t, entry(i)+bySubject+entry(other)+bySubject))
 	for _, e := range []example{
-		{claims{"aud": []string{"x", "second"}, "groups": "a", "jti": "7"}, "{ann  [a system:authenticated] map[" + credentialID + ":[JTI=7]]}"},
+		{claims{"aud": []string{"x", "second"}, "groups": "a", "jti": "7"}, "{ann  [a system:authenticated] map[" + credentialID + ":[JTI=7]] false}"},
 		{claims{"groups": []string{"system:masters", " system:masters", "system:holt:servers", "a\nb", "c"}}, "[c system:authenticated]"},
 		{claims{"groups": []int{1}}, "list of strings"},
 		{claims{"_claim_names": claims{"groups": "x"}}, "distributed"},
@@ -65,8 +65,8 @@ func TestExpressions(t *testing.T) {
   - {expression: "!('red' in user.extra[?'example.com/team'].orValue([]))", message: wrong team}
 `))
 	for _, e := range []example{
-		{nil, "{x:ann ann [system:authenticated] map[]}"},
-		{claims{"roles": "a,b", "team": []string{"c", ""}}, "{x:ann ann [a b system:authenticated] map[example.com/team:[c]]}"},
+		{nil, "{x:ann ann [system:authenticated] map[] false}"},
+		{claims{"roles": "a,b", "team": []string{"c", ""}}, "{x:ann ann [a b system:authenticated] map[example.com/team:[c]] false}"},
 		{claims{"roles": "a,guest"}, "no guests"},
 		{claims{"sub": "bob"}, "no guests"},
 		{claims{"sub": 1}, "resulted in error"},
