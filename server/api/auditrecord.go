@@ -12,8 +12,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/protected"
 )
 
 // Auditor keeps the audit log. Its methods are called by any goroutine.
@@ -42,6 +44,7 @@ type auditRecord struct {
 	event    audit.Event
 	failed   bool // no user was found: the event is of a response that began, as in Kubernetes
 	stream   bool
+	keys     bool // the bodies may hold the cluster's keys
 	over     bool // the last event is written
 	// request is set once the URL's resource is located. It stays nil for other paths.
 	request *request
@@ -59,7 +62,11 @@ func (s *Server) audited(x *responseWriter, r *http.Request, a auth.Attributes, 
 	if !d.Level.Includes(audit.Metadata) {
 		return
 	}
-	x.audit = &auditRecord{log: s.cfg.Audit, now: s.cfg.Now, decision: d, stream: a.Verb == "watch", event: audit.Event{
+	keys := mayCarryKeys(a)
+	if keys {
+		d.Level = audit.Metadata
+	}
+	x.audit = &auditRecord{log: s.cfg.Audit, now: s.cfg.Now, decision: d, stream: a.Verb == "watch", keys: keys, event: audit.Event{
 		Level: d.Level, AuditID: types.UID(x.id), RequestURI: r.RequestURI, Verb: a.Verb, User: userInfo(a.User),
 		UserAgent: shortened(r.UserAgent()), ObjectRef: reference(a), RequestReceivedTimestamp: metav1.NewMicroTime(s.cfg.Now()),
 	}}
@@ -67,6 +74,12 @@ func (s *Server) audited(x *responseWriter, r *http.Request, a auth.Attributes, 
 		x.audit.event.SourceIPs = append(x.audit.event.SourceIPs, ip.String())
 	}
 	x.audit.record(audit.RequestReceived)
+}
+
+// mayCarryKeys reports whether the body of a request or its response can hold a hidden object. A request without a name can.
+func mayCarryKeys(a auth.Attributes) bool {
+	return a.ResourceRequest && a.Group == "" && protected.MayHide(a.Resource, a.Namespace) &&
+		(a.Name == "" || protected.Hidden(fsm.Key{Resource: a.Resource, Namespace: protected.Namespace, Name: a.Name}))
 }
 
 func userInfo(u auth.User) authenticationv1.UserInfo {
@@ -227,6 +240,9 @@ func (t *auditRecord) conclude(x *responseWriter) {
 	if x.status() >= http.StatusBadRequest && json.Unmarshal(answer, &failure) == nil {
 		failure.TypeMeta = metav1.TypeMeta{}
 		failure.Code = int32(x.status())
+		if t.keys && failure.Code != http.StatusForbidden { // an error can quote the body of the request
+			failure.Message, failure.Details = "", nil
+		}
 		e.ResponseStatus = &failure
 	}
 	if d.Level.Includes(audit.RequestResponse) {
