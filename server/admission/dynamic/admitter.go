@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/managedfields"
+	"github.com/holt-project/holt/server/protected"
 	"github.com/holt-project/holt/server/serviceclient"
 )
 
@@ -74,7 +75,7 @@ func (d *Admitter) MayCall(k *kinds.Kind, op admission.Operation, subresource st
 // begin returns nil if the phase has nothing to do with the attempt.
 func (d *Admitter) begin(p *phase, a *admission.Attributes) *attempt {
 	v := d.cfg.View()
-	if p.empty(v) || a.Kind.GVK.Group == registrationv1.GroupName {
+	if p.empty(v) || a.Kind.GVK.Group == registrationv1.GroupName || protected.Locked(a.Kind.Key(a.Namespace, a.Name)) {
 		return nil
 	}
 	t := &attempt{cfg: &d.cfg, a: a, view: v, policies: p.policies.load(v), bindings: p.bindings.load(v),

@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/protected"
 )
 
 // binding applies a policy to some requests.
@@ -95,16 +96,17 @@ func (t *attempt) params(ctx context.Context, kind *registrationv1.ParamKind, re
 	return found, nil
 }
 
+// findParams never finds the cluster's keys, because a policy's message can quote its parameters.
 func findParams(v fsm.View, key fsm.Key, s *metav1.LabelSelector) (found []fsm.Value) {
 	if s == nil {
-		if o, ok := v.Get(key); ok {
+		if o, ok := v.Get(key); ok && !protected.Hidden(key) {
 			found = append(found, o.Value)
 		}
 		return found
 	}
 	wanted := selector(s)
 	for o := range v.List(key.Resource, key.Namespace) {
-		if wanted.Matches(labels.Set(o.Value.GetLabels())) {
+		if !protected.Hidden(o.Key) && wanted.Matches(labels.Set(o.Value.GetLabels())) {
 			found = append(found, o.Value)
 		}
 	}

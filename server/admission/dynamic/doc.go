@@ -10,6 +10,8 @@
 //   - No lock is held during a call or an evaluation.
 //   - A mutation can change only what the client could have changed with the same request.
 //   - The configurations themselves pass no webhook and no policy, so a broken configuration can always be removed.
+//   - No webhook and no policy sees, changes or blocks an object of package protected. No policy gets a hidden object as
+//     its parameters.
 //
 // Any goroutine may use an Admitter.
 package dynamic

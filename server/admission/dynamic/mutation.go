@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/protected"
 	"github.com/holt-project/holt/server/writepath"
 )
 
@@ -138,6 +139,9 @@ func prepare(ctx context.Context, a *admission.Attributes, body runtime.Object) 
 	}
 	if m.GetNamespace() != a.Namespace || a.Old != nil && m.GetName() != a.Name {
 		return nil, errors.New("a mutation may not change the namespace, or the name of a stored object")
+	}
+	if protected.Locked(a.Kind.Key(a.Namespace, m.GetName())) {
+		return nil, fmt.Errorf("a mutation may not choose the name %q, which is reserved for the cluster's own keys and revocations", m.GetName())
 	}
 	if sub, ok := a.Kind.Subresources[a.Subresource]; ok {
 		obj := a.Old.DeepCopyObject().(fsm.Value)
