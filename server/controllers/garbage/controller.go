@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/protected"
 	"github.com/holt-project/holt/server/writepath"
 )
 
@@ -108,13 +109,20 @@ func (c collector) collect(v fsm.View, p *controllers.Plan, o *fsm.Object) {
 	}
 	switch {
 	case len(solid) == len(refs):
-	case len(solid) > 0:
+	case len(solid) > 0, spared(o.Key):
 		p.Update(o.Resource, withOwners(o.Value, solid))
 	case awaited:
 		deleteInForeground(v, p, o)
 	default:
 		p.Delete(o.Resource, o.Value)
 	}
+}
+
+// spared reports whether the object outlives its owners: the cluster's keys and revocations, and the namespaces that the
+// API refuses to delete. Otherwise the right to patch kube-system would be enough to delete the keys.
+func spared(k fsm.Key) bool {
+	return protected.Locked(k) || k.Resource == "namespaces" &&
+		(k.Name == metav1.NamespaceSystem || k.Name == metav1.NamespaceDefault || k.Name == metav1.NamespacePublic)
 }
 
 // deleteInForeground deletes an object for which an owner waits; one that has dependents itself waits for them in its

@@ -4,5 +4,8 @@
 // foregroundDeletion waits until its blocking dependents are deleted. An owner with the finalizer orphan waits until no
 // dependent refers to it. The store's owner index is the graph.
 //
+// The objects of package protected, and the namespaces default, kube-system and kube-public, are never garbage. They only
+// lose their references to deleted owners.
+//
 // The controller holds no state.
 package garbage

@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/protected"
 )
 
 const (
@@ -58,7 +59,7 @@ func ofAccount(v fsm.View, o *fsm.Object) []fsm.Key {
 func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
-	if !ok || stored.Value.GetDeletionTimestamp() != nil {
+	if !ok || stored.Value.GetDeletionTimestamp() != nil || protected.Locked(key) { // a revocation of any type must stay
 		return p
 	}
 	secret := stored.Value.(*corev1.Secret)

@@ -76,6 +76,18 @@ func TestSecretsGoWithTheirAccount(t *testing.T) {
 	}
 }
 
+// Under an older release a role could create a revocation of this type, and delete the account later.
+func TestRevocationsOutliveTheirAccount(t *testing.T) {
+	c := ct.New(t)
+	revocation := secret("holt-revoked-0a", "nobody")
+	revocation.Namespace = metav1.NamespaceSystem
+	c.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: revocation.Namespace}}, revocation)
+	c.Settle(nil, c.Loop(tokensecret.New(&signer{}, nil)))
+	if _, found := c.Store.View().Get(fsm.Key{Resource: "secrets", Namespace: revocation.Namespace, Name: revocation.Name}); !found {
+		t.Error("the revocation was deleted")
+	}
+}
+
 func TestFailureIsTold(t *testing.T) {
 	c := ct.New(t)
 	c.Create(account("robot"), secret("mine", "robot"))
