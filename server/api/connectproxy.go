@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/api/relay"
+	"github.com/holt-project/holt/server/auth"
 )
 
 // proxyPod passes a request on to a port of a pod: [https:]NAME[:PORT].
@@ -64,7 +65,7 @@ func (c *connects) proxyTo(w http.ResponseWriter, r *request, agent relay.Target
 	if to.URL.Scheme == "" {
 		to.URL.Scheme = "http"
 	}
-	relay.Proxy(w, r.http, to, c.out.fail)
+	relay.Proxy(w, r.http, to, nil, c.out.fail)
 	return nil
 }
 
@@ -175,7 +176,9 @@ func (c *connects) proxyNode(w http.ResponseWriter, r *request) error {
 		return badRequest("node %s serves no other port than its agent's, %s", name, to.URL.Port())
 	}
 	to.URL = to.URL.JoinPath(r.info.beneath())
-	relay.Proxy(w, r.http, to, c.out.fail)
+	// The request goes out with this server's certificate, and a Node's status can name a server's port. That server must
+	// not run a client's request with a server's rights.
+	relay.Proxy(w, r.http, to, http.Header{headerUser: {auth.Anonymous}}, c.out.fail)
 	return nil
 }
 

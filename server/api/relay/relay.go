@@ -3,6 +3,7 @@ package relay
 import (
 	"bufio"
 	"context"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -30,10 +31,19 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to Target, fail Fail) {
 	h.ServeHTTP(&bound{ResponseWriter: w, ctx: r.Context()}, stripped(r))
 }
 
-// Proxy passes on any request, and rewrites links and redirects in the answer so that they lead here again.
-func Proxy(w http.ResponseWriter, r *http.Request, to Target, fail Fail) {
+// Proxy passes on any request, and rewrites links and redirects in the answer so that they lead here again. It adds the
+// headers of own, which may be nil.
+func Proxy(w http.ResponseWriter, r *http.Request, to Target, own http.Header, fail Fail) {
+	out := stripped(r)
+	if len(own) > 0 {
+		out.Header.Del("Connection") // the proxy would remove each header that the client lists there
+		if out.Header.Get("Upgrade") != "" {
+			out.Header.Set("Connection", "Upgrade")
+		}
+		maps.Copy(out.Header, own)
+	}
 	h := proxy.NewUpgradeAwareHandler(to.URL, to.Transport, true, false, fail)
-	h.ServeHTTP(&bound{ResponseWriter: w, ctx: r.Context()}, stripped(r))
+	h.ServeHTTP(&bound{ResponseWriter: w, ctx: r.Context()}, out)
 }
 
 // stripped is the request without what says who makes it.
