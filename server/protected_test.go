@@ -87,7 +87,8 @@ func (c apiCaller) with(pairs ...string) apiCaller {
 
 func (c apiCaller) open(t *testing.T, method, path, body string) *http.Response {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, c.url+path, strings.NewReader(strings.ReplaceAll(body, "\t", " "))) // YAML has no tabs
+	body = strings.ReplaceAll(body, "\t", " ") // YAML has no tabs
+	r, err := http.NewRequestWithContext(t.Context(), method, c.url+path, strings.NewReader(body))
 	allSucceed(t, err)
 	r.Header.Set("Content-Type", "application/yaml")
 	if method == http.MethodPatch {
@@ -237,7 +238,8 @@ func checkNamesAreRefused(t *testing.T, c apiCaller) {
 	c.refused(t, "POST", systemSecrets, `{metadata: {generateName: holt-token-}}`)
 	c.must(t, "GET", systemMaps+"/holt-removed-0a", "")
 	for _, path := range []string{systemSecrets + "?fieldSelector=metadata.name=holt-cluster",
-		systemSecrets + "?fieldSelector=type=holt.dev/join-token", "/api/v1/watch/namespaces/kube-system/secrets/holt-cluster?timeoutSeconds=1",
+		systemSecrets + "?fieldSelector=type=holt.dev/join-token",
+		"/api/v1/watch/namespaces/kube-system/secrets/holt-cluster?timeoutSeconds=1",
 		"/holt/v1/keys", "/holt/v1/keys/ring", "/holt/v1/snapshot?plain=true", "/holt/v1/members"} {
 		c.refused(t, "GET", path, "")
 	}
@@ -344,7 +346,8 @@ func checkNodesGetNoKeys(t *testing.T, h *keyHunt) {
 	allSucceed(t, err)
 	cert, err := tls.X509KeyPair(id.CertPEM, id.KeyPEM)
 	allSucceed(t, err)
-	for _, node := range []apiCaller{h.admin.showing(cert), robot.with("Impersonate-User", "system:node:n1", "Impersonate-Group", "system:nodes")} {
+	impersonated := robot.with("Impersonate-User", "system:node:n1", "Impersonate-Group", "system:nodes")
+	for _, node := range []apiCaller{h.admin.showing(cert), impersonated} {
 		node.must(t, "GET", systemSecrets+"/for-the-pod", "")
 		for _, name := range ownKeys {
 			node.refused(t, "GET", systemSecrets+"/"+name, "")
@@ -359,7 +362,8 @@ func checkNoPrivilegedCertificate(t *testing.T, h *keyHunt) {
 		csr, _, err := pki.NewNamedRequest(pkix.Name{CommonName: "system:node:n2", Organization: []string{"system:nodes", group}})
 		allSucceed(t, err)
 		return fmt.Sprintf(`{"metadata":{"name":%q},"spec":{"signerName":"kubernetes.io/%s","usages":["digital signature","client auth"],
-			"request":%q},"status":{"conditions":[{"type":"Approved","status":"True"}]}}`, name, signer, base64.StdEncoding.EncodeToString(csr))
+			"request":%q},"status":{"conditions":[{"type":"Approved","status":"True"}]}}`,
+			name, signer, base64.StdEncoding.EncodeToString(csr))
 	}
 	for i, group := range []string{"system:masters", pki.ServersGroup} {
 		if code, answer := robot.try(t, "POST", requests, object("direct", "kube-apiserver-client", group)); code != http.StatusForbidden {
@@ -504,7 +508,8 @@ func checkParametersLackKeys(t *testing.T, c apiCaller) {
 // A restore keeps these objects because the cluster's safety depends on them. So no role may write them either.
 func TestTheClustersIdentityIsProtected(t *testing.T) {
 	for _, s := range bootstrap.ClusterIdentity {
-		if s.Namespace == protected.Namespace && !protected.Locked(fsm.Key{Resource: s.Resource, Namespace: s.Namespace, Name: s.Name}) {
+		key := fsm.Key{Resource: s.Resource, Namespace: s.Namespace, Name: s.Name}
+		if s.Namespace == protected.Namespace && !protected.Locked(key) {
 			t.Errorf("%+v is not in server/protected", s)
 		}
 	}

@@ -141,7 +141,7 @@ func prepare(ctx context.Context, a *admission.Attributes, body runtime.Object) 
 		return nil, errors.New("a mutation may not change the namespace, or the name of a stored object")
 	}
 	if protected.Locked(a.Kind.Key(a.Namespace, m.GetName())) {
-		return nil, fmt.Errorf("a mutation may not choose the name %q, which is reserved for the cluster's own keys and revocations", m.GetName())
+		return nil, fmt.Errorf("a mutation may not choose the name %q, which is reserved for the cluster's own objects", m.GetName())
 	}
 	if sub, ok := a.Kind.Subresources[a.Subresource]; ok {
 		obj := a.Old.DeepCopyObject().(fsm.Value)
