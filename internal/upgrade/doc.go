@@ -7,6 +7,8 @@
 // During a trial the installed binary is the old one, so any restart or reboot goes back. The watchdog ends a failed
 // trial by removing the staged binary. Only one of that removal and the rename can succeed, so the two never disagree.
 //
+// If the machine or any server has public keys, no binary is staged or run without a signature that all of them accept.
+//
 // The routes, the trial's file, the variables and the output of holt upgrade describe pass between two releases. They
 // must stay compatible. Any goroutine may use a Process.
 package upgrade

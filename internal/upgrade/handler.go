@@ -1,15 +1,16 @@
 package upgrade
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -22,7 +23,8 @@ const stallTimeout = 15 * time.Second
 func (p *Process) Handler(accept func(Description) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		running, err := p.runningSum()
-		switch {
+		keys, keysErr := p.keys()
+		switch err = errors.Join(err, keysErr); {
 		case err != nil, r.Method == http.MethodGet:
 		case p.cfg.OptOut:
 			err = errors.New("the machine has --remote-upgrade=false: run install.sh on it")
@@ -35,13 +37,14 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 			return
 		default:
 			defer p.changing.Unlock()
-			err = p.change(w, r, running, accept)
+			err = p.change(w, r, running, keys, accept)
 		}
 		if err != nil {
 			writeError(w, http.StatusConflict, err)
 			return
 		}
-		s := Status{Version: p.cfg.Version, Arch: runtime.GOARCH, Running: running, Ready: p.cfg.Ready(), OptedOut: p.cfg.OptOut, Child: p.child}
+		s := Status{Version: p.cfg.Version, Arch: runtime.GOARCH, Running: running, Ready: p.cfg.Ready(), OptedOut: p.cfg.OptOut,
+			Child: p.child, Keys: keys}
 		if s.Staged, s.Trial = p.state(); !s.Trial {
 			failure, _ := os.ReadFile(filepath.Join(p.cfg.DataDir, failureFile)) // usually there is none
 			s.Failure = string(failure)
@@ -50,9 +53,13 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 	})
 }
 
-func (p *Process) change(w http.ResponseWriter, r *http.Request, running string, accept func(Description) error) error {
+func (p *Process) change(w http.ResponseWriter, r *http.Request, running string, keys Keys, accept func(Description) error) error {
 	query := r.URL.Query()
-	sum := query.Get("sha256")
+	sum, signature := query.Get("sha256"), query.Get("signature")
+	required, err := requiredFor(r, keys)
+	if err != nil {
+		return err
+	}
 	switch staged, inTrial := p.state(); {
 	case r.Method == http.MethodPost && sum != "" && (sum == running || inTrial && sum == staged):
 		return nil // the client has missed the first response
@@ -61,11 +68,15 @@ func (p *Process) change(w http.ResponseWriter, r *http.Request, running string,
 	case r.Method == http.MethodDelete:
 		return p.discard()
 	case r.Method == http.MethodPut:
-		size, err := strconv.ParseInt(query.Get("size"), 10, 64)
-		if err != nil || size <= 0 || size > MaxSize {
-			return fmt.Errorf("size must be between 1 and %d", MaxSize)
+		size, err := Size(query)
+		if err != nil {
+			return err
 		}
-		return p.stage(r.Context(), upload{r.Body, http.NewResponseController(w)}, sum, size, accept)
+		content, err := required.Verifying(upload{r.Body, http.NewResponseController(w)}, size, signature)
+		if err != nil {
+			return err
+		}
+		return p.stage(r.Context(), content, sum, size, accept)
 	case r.Method != http.MethodPost:
 		return errors.New("the method must be GET, PUT, POST or DELETE")
 	case sum == "" || sum != staged:
@@ -75,10 +86,26 @@ func (p *Process) change(w http.ResponseWriter, r *http.Request, running string,
 	if err != nil || timeout < MinTimeout || timeout > MaxTimeout {
 		return fmt.Errorf("timeout must be between %s and %s", MinTimeout, MaxTimeout)
 	}
-	if err := p.check(r.Context(), accept); err != nil { // settings and state may have changed since the staging
+	// Keys, settings and state may have changed since the staging.
+	if err := required.VerifyFile(p.folder.binary(), signature); err != nil {
+		return err
+	}
+	if err := p.check(r.Context(), accept); err != nil {
 		return err
 	}
 	return p.beginTrial(sum, timeout)
+}
+
+// requiredFor adds the machine's own keys to the keys of the servers.
+func requiredFor(r *http.Request, own Keys) (Required, error) {
+	var servers Required
+	if err := json.Unmarshal([]byte(cmp.Or(r.Header.Get(RequiredHeader), "{}")), &servers); err != nil {
+		return nil, fmt.Errorf("%s: %w", RequiredHeader, err)
+	}
+	required := Required{}
+	maps.Copy(required, servers)
+	required.Add("this machine", own)
+	return required, nil
 }
 
 type upload struct {

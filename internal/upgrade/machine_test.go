@@ -53,7 +53,7 @@ func playHolt(args []string) error {
 		return errors.New("unknown command")
 	case args[1] == "describe":
 		_, err := fmt.Printf(`{"version": %q}`, version)
-		return err
+		return errors.Join(err, os.WriteFile("described", nil, 0o600))
 	case args[1] == "watchdog":
 		return upgrade.Watchdog(ctx, args[2], slog.Default())
 	case version == "crashes":

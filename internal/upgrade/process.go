@@ -39,6 +39,7 @@ type Config struct {
 type Process struct {
 	cfg        Config
 	installed  string
+	keyFile    string
 	folder     folder
 	child      bool
 	runningSum func() (string, error)
@@ -58,7 +59,7 @@ func New(cfg Config) (*Process, error) {
 		return nil, err
 	}
 	p := &Process{cfg: cfg, installed: cmp.Or(os.Getenv(InstallVariable), self), restart: make(chan struct{}), runningSum: sync.OnceValues(sumRunning)}
-	p.folder = folderOf(p.installed, cfg.DataDir)
+	p.folder, p.keyFile = folderOf(p.installed, cfg.DataDir), cmp.Or(os.Getenv(KeyFileVariable), KeyFile)
 	if dir := os.Getenv(childVariable); dir != "" {
 		p.folder, p.child = folder(dir), true
 	} else if dir := os.Getenv(trialVariable); dir != "" {

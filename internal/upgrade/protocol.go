@@ -5,20 +5,27 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"io"
+	"net/url"
+	"strconv"
 	"time"
 )
 
 const (
 	// Path is the route of a server's or an agent's own process. Servers forward Path/servers/NAME and Path/nodes/NAME.
 	//
-	//	GET                      returns the Status, as do all others
-	//	PUT    ?sha256=&size=    stages the body
-	//	POST   ?sha256=&timeout= begins the trial of the staged binary
-	//	DELETE                   removes the staged binary
+	//	GET                                 returns the Status, as do all others
+	//	PUT    ?sha256=&signature=&size=    stages the body
+	//	POST   ?sha256=&signature=&timeout= begins the trial of the staged binary
+	//	DELETE                              removes the staged binary
+	//
+	// The signature is optional. It is in the query, because a server of v0.2.0 forwards no headers.
 	Path = "/holt/v1/upgrade"
 	// ProofHeader carries Proof to an agent.
 	ProofHeader = "X-Holt-Upgrade"
+	// RequiredHeader carries the keys of all servers, as the JSON of Required, in a PUT or POST that a server has admitted.
+	RequiredHeader = "X-Holt-Upgrade-Keys"
 	// InstallVariable names the file that an upgrade replaces, if that is not the running binary.
 	InstallVariable = "HOLT_UPGRADE_INSTALL"
 
@@ -44,6 +51,8 @@ type Status struct {
 	OptedOut bool   `json:"optedOut,omitempty"`
 	// Child marks the agent of holt server --agent, which is upgraded with its server.
 	Child bool `json:"child,omitempty"`
+	// Keys are the machine's own keys.
+	Keys Keys `json:"keys,omitempty"`
 }
 
 // Description is the output of holt upgrade describe.
@@ -59,6 +68,15 @@ func Proof(gossipKey []byte) string {
 	mac := hmac.New(sha256.New, gossipKey)
 	mac.Write([]byte(Path))
 	return hex.EncodeToString(mac.Sum(nil))
+}
+
+// Size returns the size that a PUT announces.
+func Size(query url.Values) (int64, error) {
+	size, err := strconv.ParseInt(query.Get("size"), 10, 64)
+	if err != nil || size <= 0 || size > MaxSize {
+		return 0, fmt.Errorf("size must be between 1 and %d", MaxSize)
+	}
+	return size, nil
 }
 
 // Sum returns the SHA-256 sum of all that r reads.

@@ -54,7 +54,8 @@ func (m machine) install(version string) {
 func (m machine) start(flag, notifySocket string) (_ *os.Process, ended <-chan struct{}) {
 	cmd := exec.Command(m.dir+"/holt", "agent", flag)
 	cmd.Dir, cmd.Stderr = m.dir, m.t.Output()
-	cmd.Env = append(os.Environ(), machineVariable+"=1", "NOTIFY_SOCKET="+notifySocket, "GORACE=atexit_sleep_ms=0")
+	cmd.Env = append(os.Environ(), machineVariable+"=1", "NOTIFY_SOCKET="+notifySocket, "GORACE=atexit_sleep_ms=0",
+		upgrade.KeyFileVariable+"="+m.dir+"/upgrade.pub")
 	testkit.Must(m.t, cmd.Start())
 	done := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(done) }()

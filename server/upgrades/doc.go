@@ -1,5 +1,7 @@
 // Package upgrades serves the routes of holt upgrade on a server. It checks a binary that is to replace this server, and
 // forwards the requests for any other server or node. Package internal/upgrade replaces the binary.
 //
+// Before a binary is staged or run, the server asks all servers for their public keys. So one server's keys hold for every machine.
+//
 // Only an administrator with a certificate may use the routes. Any goroutine may use the handler.
 package upgrades

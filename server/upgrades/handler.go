@@ -47,9 +47,15 @@ type Config struct {
 
 // Handler serves the upgrade of this server, and forwards the requests for any named server or node.
 func Handler(cfg Config) http.Handler {
+	// Uploads have their own connections, on which a ping may wait behind much data.
+	transport := client.Follow(cfg.TLS, func(c *tls.Config) *http.Transport {
+		t := client.NewTransport(c, peerTimeout)
+		t.IdleConnTimeout = peerTimeout
+		return t
+	})
 	mux := http.NewServeMux()
 	if cfg.Process != nil {
-		mux.Handle(upgrade.Path, cfg.Process.Handler(func(d upgrade.Description) error {
+		own := cfg.Process.Handler(func(d upgrade.Description) error {
 			var c consensus.Capabilities
 			if err := json.Unmarshal(d.Capabilities, &c); err != nil {
 				return err
@@ -58,21 +64,26 @@ func Handler(cfg Config) http.Handler {
 				return fmt.Errorf("holt %s cannot replace %s: %w; choose a neighbouring release", d.Version, cfg.Version, err)
 			}
 			return nil
-		}))
+		})
+		mux.HandleFunc(upgrade.Path, func(w http.ResponseWriter, r *http.Request) {
+			if _, ok := requireKeys(w, r, transport, cfg.Raft.Members()); ok {
+				own.ServeHTTP(w, r)
+			}
+		})
 	}
-	// Uploads have their own connections, on which a ping may wait behind much data.
-	transport := client.Follow(cfg.TLS, func(c *tls.Config) *http.Transport {
-		t := client.NewTransport(c, peerTimeout)
-		t.IdleConnTimeout = peerTimeout
-		return t
-	})
 	mux.HandleFunc(upgrade.Path+"/{role}/{name}", func(w http.ResponseWriter, r *http.Request) {
+		required, ok := requireKeys(w, r, transport, cfg.Raft.Members())
+		if !ok {
+			return
+		}
 		address, err := cfg.address(r.PathValue("role"), r.PathValue("name"))
 		cluster, keysErr := clusterkeys.Load(cfg.Store.View())
 		if err = errors.Join(err, keysErr); err == nil {
-			err = forward(w, r, transport, address, upgrade.Proof(cluster.Gossip[0]))
+			err = forward(w, r, transport, address, upgrade.Proof(cluster.Gossip[0]), required)
 		}
-		if err != nil {
+		if errors.Is(err, upgrade.ErrRefused) {
+			admin.WriteStatus(w, http.StatusConflict, err.Error())
+		} else if err != nil {
 			admin.WriteStatus(w, http.StatusBadGateway, err.Error())
 		}
 	})
@@ -106,19 +117,28 @@ func (cfg Config) address(role, name string) (string, error) {
 	return agent.Host, nil
 }
 
-// forward streams the request to a process. It writes no response if it fails.
-func forward(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, address, proof string) error {
+// forward streams the request to a process. It writes no response if it fails. It verifies a binary on its way, because a
+// process of v0.2.0 verifies nothing.
+func forward(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, address, proof string, required upgrade.Required) error {
 	ctx, cancel := context.WithTimeout(r.Context(), uploadTimeout)
 	defer cancel()
 	var body io.Reader
 	if r.Method == http.MethodPut {
-		body = http.MaxBytesReader(nil, r.Body, upgrade.MaxSize)
+		size, err := upgrade.Size(r.URL.Query())
+		if err != nil {
+			return fmt.Errorf("%w: %w", upgrade.ErrRefused, err)
+		}
+		body, err = required.Verifying(http.MaxBytesReader(nil, r.Body, upgrade.MaxSize), size, r.URL.Query().Get("signature"))
+		if err != nil {
+			return err
+		}
 	}
 	req, err := http.NewRequestWithContext(ctx, r.Method, "https://"+address+upgrade.Path+"?"+r.URL.RawQuery, body)
 	if err != nil {
 		return err
 	}
 	req.Header.Set(upgrade.ProofHeader, proof)
+	req.Header.Set(upgrade.RequiredHeader, r.Header.Get(upgrade.RequiredHeader))
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return err

@@ -1,0 +1,110 @@
+package upgrade
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+
+	"aead.dev/minisign"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+const (
+	// KeyFile holds the public keys whose binaries a machine accepts. It is not a setting, because a release that does not
+	// know a setting refuses to start.
+	KeyFile = "/etc/holt/upgrade.pub"
+	// KeyFileVariable names another file than KeyFile.
+	KeyFileVariable = "HOLT_UPGRADE_KEYS"
+
+	// maxText bounds a file of keys or a signature, in bytes. minisign allows comments of 9 KiB.
+	maxText          = 16 << 10
+	untrustedComment = "untrusted comment:"
+)
+
+// Keys are public keys of minisign, each in base64.
+type Keys []string
+
+// ReadKeys reads a file with one or more public keys. Comments and empty lines are optional.
+func ReadKeys(path string) (keys Keys, err error) {
+	lines, err := readLines(path)
+	if err != nil {
+		return nil, err
+	}
+	for i, line := range lines {
+		var key minisign.PublicKey
+		var secret minisign.PrivateKey
+		switch text := []byte(strings.TrimSpace(line)); {
+		case isComment(line):
+		case key.UnmarshalText(text) == nil:
+			keys = append(keys, key.String())
+		case minisign.IsEncrypted(text) || secret.UnmarshalText(text) == nil:
+			return nil, fmt.Errorf("%s holds a secret key: keep that key off the cluster, and use its public key, minisign.pub", path)
+		default:
+			return nil, fmt.Errorf("%s: line %d is not a public key of minisign: copy minisign.pub again", path, i+1)
+		}
+	}
+	if len(keys) == 0 {
+		return nil, fmt.Errorf("%s holds no public key: copy minisign.pub again", path)
+	}
+	return keys, nil
+}
+
+// keys reads the machine's keys for each request, so root replaces them without a restart. Only a missing file means that
+// the machine has no keys. A link to a missing file is an error.
+func (p *Process) keys() (Keys, error) {
+	if _, err := os.Lstat(p.keyFile); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	keys, err := ReadKeys(p.keyFile)
+	if err != nil {
+		return nil, fmt.Errorf("no binary is accepted until root repairs or removes the file of keys: %w", err)
+	}
+	return keys, nil
+}
+
+// String lists the IDs of the keys.
+func (k Keys) String() string {
+	var ids []string
+	for _, key := range k.parsed() {
+		ids = append(ids, keyID(key.ID()))
+	}
+	return strings.Join(ids, " or ")
+}
+
+// parsed leaves out an invalid key, so that key verifies nothing.
+func (k Keys) parsed() (keys []minisign.PublicKey) {
+	for _, text := range k {
+		var key minisign.PublicKey
+		if key.UnmarshalText([]byte(text)) == nil {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// keyID prints an ID as the comment in minisign.pub does.
+func keyID(id uint64) string { return fmt.Sprintf("%X", id) }
+
+// readLines undoes what editors and shells do to a text: a byte order mark, UTF-16 and CRLF.
+func readLines(path string) ([]string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(transform.NewReader(f, unicode.BOMOverride(transform.Nop)), maxText+1))
+	if err == nil && len(text) > maxText {
+		err = fmt.Errorf("%s is larger than %d KiB, so minisign has not written it", path, maxText>>10)
+	}
+	return strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n"), err
+}
+
+// isComment also holds for an empty line.
+func isComment(line string) bool {
+	line = strings.TrimSpace(line)
+	return line == "" || strings.HasPrefix(line, untrustedComment) || strings.HasPrefix(line, "#")
+}

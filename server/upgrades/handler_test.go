@@ -1,0 +1,78 @@
+package upgrades
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/holt-project/holt/internal/upgrade"
+	"github.com/holt-project/holt/internal/upgrade/upgradetest"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/consensus"
+)
+
+func newMachine(t *testing.T, handler http.HandlerFunc) (*httptest.Server, string) {
+	s := httptest.NewUnstartedServer(handler)
+	s.EnableHTTP2 = true
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	return s, s.Listener.Addr().String()
+}
+
+func TestAReleasedMachineGetsOnlySignedBinaries(t *testing.T) {
+	signer := upgradetest.NewSigner(t)
+	binary := strings.Repeat("binary", 100_000)
+	for _, c := range []struct {
+		name, sent, signed string
+		size               int
+		arrives            bool
+	}{
+		{"signed", binary, binary, len(binary), true},
+		{"changed", binary, "another", len(binary), false},
+		{"longer than its size", binary + strings.Repeat("x", 1<<20), "another", len(binary) - 1, false},
+		{"without a size", binary, binary, 0, false},
+	} {
+		var arrived string
+		machine, address := newMachine(t, func(_ http.ResponseWriter, r *http.Request) { // reads as v0.2.0 does
+			if got, err := io.ReadAll(io.LimitReader(r.Body, int64(c.size)+1)); err == nil {
+				arrived = string(got)
+			}
+		})
+		query := fmt.Sprintf("/?size=%d&signature=%s", c.size, url.QueryEscape(signer.Sign([]byte(c.signed))))
+		err := forward(httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, query, strings.NewReader(c.sent)),
+			machine.Client().Transport, address, "", upgrade.Required{"server a": signer.Keys()})
+		machine.Close() // waits for the handler
+		if (arrived == binary) != c.arrives || errors.Is(err, upgrade.ErrRefused) == c.arrives {
+			t.Errorf("%s: %d bytes have arrived, with the error %v", c.name, len(arrived), err)
+		}
+	}
+}
+
+func TestEveryServerMustTellItsKeys(t *testing.T) {
+	keys := upgradetest.NewSigner(t).Keys()
+	with, withKeys := newMachine(t, func(w http.ResponseWriter, _ *http.Request) {
+		admin.WriteJSON(w, http.StatusOK, upgrade.Status{Keys: keys})
+	})
+	_, without := newMachine(t, func(w http.ResponseWriter, _ *http.Request) { admin.WriteJSON(w, http.StatusOK, upgrade.Status{}) })
+	_, oldest := newMachine(t, http.NotFound)
+	_, broken := newMachine(t, func(w http.ResponseWriter, _ *http.Request) { admin.WriteStatus(w, http.StatusConflict, "a bad file") })
+	_, silent := newMachine(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	for other, refusal := range map[string]string{without: "", oldest: "", broken: "a bad file", silent: "holt member remove"} {
+		for _, method := range []string{http.MethodPut, http.MethodPost} {
+			w, r := httptest.NewRecorder(), httptest.NewRequest(method, "/", nil)
+			r.Header.Set(upgrade.RequiredHeader, "{}")
+			_, ok := requireKeys(w, r, with.Client().Transport, []consensus.Member{{Name: "a", Address: withKeys}, {Name: "b", Address: other}})
+			if ok != (refusal == "") || !strings.Contains(w.Body.String(), refusal) {
+				t.Errorf("%s: got %t and %s, want %q", method, ok, w.Body, refusal)
+			}
+			if got := r.Header.Get(upgrade.RequiredHeader); ok && got != fmt.Sprintf(`{"server a":[%q]}`, keys[0]) {
+				t.Errorf("%s: the header is %s", method, got)
+			}
+		}
+	}
+}
