@@ -25,7 +25,9 @@ func newUpgrade() *cobra.Command {
 
 Every machine gets and checks the binary first. Then the followers restart in turn, then the leader, then the nodes.
 Containers keep running. A machine that does not come up rolls back to its old binary by itself, and the upgrade
-stops. Run the command again to resume.`,
+stops. Run the command again to resume.
+
+If a server has public keys of minisign in /etc/holt/upgrade.pub, the binary needs its signature in FILE.minisig.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			switch {

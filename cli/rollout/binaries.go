@@ -4,6 +4,8 @@ import (
 	"debug/buildinfo"
 	"errors"
 	"fmt"
+	"io/fs"
+	"net/url"
 	"os"
 
 	"github.com/holt-project/holt/internal/upgrade"
@@ -15,6 +17,17 @@ const mainPackage = "github.com/holt-project/holt"
 type Binary struct {
 	Path, Arch, Sum string
 	Size            int64
+	// Signature is empty if the file has no signature beside it.
+	Signature string
+}
+
+// query names the binary in a request.
+func (b Binary) query() string {
+	query := url.Values{"sha256": {b.Sum}}
+	if b.Signature != "" {
+		query.Set("signature", b.Signature)
+	}
+	return query.Encode()
 }
 
 // ReadBinaries returns the files by architecture. It does not run them.
@@ -56,6 +69,9 @@ func readBinary(path string) (Binary, error) {
 		if s.Key == "GOARCH" {
 			b.Arch = s.Value
 		}
+	}
+	if b.Signature, err = upgrade.ReadSignature(path + upgrade.SignatureSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return Binary{}, err
 	}
 	b.Sum, err = upgrade.Sum(f)
 	return b, err

@@ -104,7 +104,8 @@ func (r *rollout) plan(ctx context.Context) (pending []*member, err error) {
 	if len(servers) < 3 && len(withRole(pending, roleServer)) > 0 {
 		r.out.Print("with fewer than three servers, the API pauses while a server restarts")
 	}
-	return pending, err
+	r.printKeys(servers)
+	return pending, errors.Join(err, r.checkSignatures(servers, pending))
 }
 
 func (r *rollout) restartAll(ctx context.Context, servers, nodes []*member) error {
@@ -179,9 +180,9 @@ func (r *rollout) nextServer(ctx context.Context, pending map[string]bool) (*mem
 
 // restart returns when the member's trial has ended.
 func (r *rollout) restart(ctx context.Context, m *member) error {
-	sum, from := r.Binaries[m.Arch].Sum, m.Version
+	b, from := r.Binaries[m.Arch], m.Version
 	if err := r.retry(ctx, patience, func() error {
-		return r.do(ctx, client.Request{Method: http.MethodPost, Path: m.path(), Query: fmt.Sprintf("sha256=%s&timeout=%s", sum, r.Timeout)}, nil)
+		return r.do(ctx, client.Request{Method: http.MethodPost, Path: m.path(), Query: fmt.Sprintf("%s&timeout=%s", b.query(), r.Timeout)}, nil)
 	}); err != nil {
 		return fmt.Errorf("%s: %w", m, err)
 	}
@@ -189,7 +190,7 @@ func (r *rollout) restart(ctx context.Context, m *member) error {
 	if err := r.retry(ctx, upgrade.StopTimeout+r.Timeout+patience, func() error { return r.refresh(ctx, m) }); err != nil {
 		return fmt.Errorf("%s has not come back, see its log: %w", m, err)
 	}
-	if m.Running != sum {
+	if m.Running != b.Sum {
 		return fmt.Errorf("%s went back to %s, because %s; its log has the details", m, m.Version, m.Failure)
 	}
 	r.out.Printf("%s: upgraded from %s to %s", m, from, m.Version)

@@ -26,6 +26,8 @@ import (
 // cluster has the servers a, b and c, and the nodes x, y and z. Its strings name the member with that property.
 type cluster struct {
 	leader, down, released, full, broken, failsLater string
+	// signature must be in each request that stages or runs a binary.
+	signature string
 
 	mu           sync.Mutex
 	members      map[string]*upgrade.Status
@@ -63,6 +65,8 @@ func (c *cluster) Do(_ context.Context, r client.Request, out any) error {
 		return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotImplemented}}
 	case name == c.full && r.Method == http.MethodPut:
 		return apierrors.NewBadRequest("make room")
+	case (r.Method == http.MethodPut || r.Method == http.MethodPost) && query.Get("signature") != c.signature:
+		return apierrors.NewBadRequest("another signature")
 	case r.Method == http.MethodPost:
 		c.beginTrial(name)
 	case r.Method != http.MethodGet:

@@ -46,7 +46,7 @@ func (r *rollout) upload(ctx context.Context, m *member, b Binary) error {
 		}
 		return countingReader{f, &sent}, nil
 	}
-	return r.do(ctx, client.Request{Method: http.MethodPut, Path: m.path(), Query: fmt.Sprintf("sha256=%s&size=%d", b.Sum, b.Size),
+	return r.do(ctx, client.Request{Method: http.MethodPut, Path: m.path(), Query: fmt.Sprintf("%s&size=%d", b.query(), b.Size),
 		ContentType: "application/octet-stream", Body: open}, nil)
 }
 

@@ -1,0 +1,43 @@
+package rollout
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/holt-project/holt/internal/upgrade"
+)
+
+// printKeys shows an operator who uses signatures whether each server has the keys. A misplaced file shows up here.
+func (r *rollout) printKeys(servers []*member) {
+	signed := slices.ContainsFunc(slices.Collect(maps.Values(r.Binaries)), func(b Binary) bool { return b.Signature != "" })
+	if !signed && !slices.ContainsFunc(servers, func(m *member) bool { return len(m.Keys) > 0 }) {
+		return
+	}
+	for _, m := range servers {
+		if len(m.Keys) > 0 {
+			r.out.Printf("%s: requires a signature by the key %s", m, m.Keys)
+		} else {
+			r.out.Printf("%s: has no key of its own: %s is missing, or the server runs v0.2.0", m, upgrade.KeyFile)
+		}
+	}
+}
+
+// checkSignatures saves the uploads of a binary that the machines would refuse.
+func (r *rollout) checkSignatures(servers, pending []*member) (err error) {
+	for _, arch := range slices.Sorted(maps.Keys(r.Binaries)) {
+		receivers := slices.DeleteFunc(slices.Clone(pending), func(m *member) bool { return m.Arch != arch })
+		if len(receivers) == 0 {
+			continue
+		}
+		required, b := upgrade.Required{}, r.Binaries[arch]
+		for _, m := range slices.Concat(servers, receivers) {
+			required.Add(m.String(), m.Keys)
+		}
+		if refusal := required.VerifyFile(b.Path, b.Signature); refusal != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", b.Path, refusal))
+		}
+	}
+	return err
+}
