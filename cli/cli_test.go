@@ -65,6 +65,7 @@ func TestMistakes(t *testing.T) {
 		{"upgrade", "--to FILE"},
 		{"upgrade --to /proc/self/exe", "not a holt binary"},
 		{"upgrade --to " + file("holt.tar.gz", "an archive"), "unpack the archive"},
+		{"install --upgrade-key " + file("minisign.pub", "a key"), "line 1 is not a public key"},
 		{"upgrade --to holt --parallel 0", "at least 1"},
 		{"upgrade --to holt --timeout 1h", "--timeout must be"},
 		{"upgrade describe -- agent --config " + file("retired.yaml", "retired: true"), "is not a setting"},

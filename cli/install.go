@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/cli/install"
 	"github.com/holt-project/holt/cli/kubectl"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/upgrade"
 )
 
 func newInstall() *cobra.Command {
@@ -60,6 +61,12 @@ All other flags of holt server or holt agent are accepted too, and saved in /etc
 	}
 	cmd.Flags().StringVar(&tokenFile, "token-file", "", "file that holds the join token (default: the variable HOLT_TOKEN)")
 	cmd.Flags().BoolVar(&skipCheck, "skip-check", false, "install without running holt check")
+	cmd.Flags().Func("upgrade-key", "`file` with a public key of minisign, whose signature holt upgrade then needs; may be repeated",
+		func(file string) error {
+			keys, err := upgrade.ReadKeys(file)
+			i.UpgradeKeys = append(i.UpgradeKeys, keys...)
+			return err
+		})
 	addSettings(cmd.Flags(), i.Settings)
 	return cmd
 }

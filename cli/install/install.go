@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/packaging"
 )
 
@@ -31,6 +32,8 @@ type Installer struct {
 	Token string
 	// Settings are keys to set in the configuration file.
 	Settings map[string]any
+	// UpgradeKeys replace the machine's keys, unless there are none.
+	UpgradeKeys upgrade.Keys
 	// LinkKubectl adds the command kubectl, as a link to holt.
 	LinkKubectl bool
 	// Check may refuse the services before anything is written.
@@ -57,6 +60,9 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 	program, writes, err := i.programFiles()
 	if err != nil {
 		return nil, err
+	}
+	if len(i.UpgradeKeys) > 0 {
+		writes = append(writes, file{path: upgrade.KeyFile, content: []byte(strings.Join(i.UpgradeKeys, "\n") + "\n"), mode: 0o644})
 	}
 	if err := i.Check(services); err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/upgrade"
 )
 
 var agentToken = "holt1.agent.abcd1234." + strings.Repeat("a", 32) + "." + strings.Repeat("b", 64)
@@ -198,5 +199,19 @@ func TestARefusalChangesNothing(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 		m.equal(before, m.files())
+	}
+}
+
+func TestUpgradeKeysStayUntilTheyAreReplaced(t *testing.T) {
+	m := newMachine(t)
+	for _, c := range []struct {
+		given upgrade.Keys
+		want  string
+	}{{upgrade.Keys{"old", "new"}, "old\nnew\n"}, {nil, "old\nnew\n"}, {upgrade.Keys{"new"}, "new\n"}} {
+		m.UpgradeKeys = c.given
+		_, err := m.Run(t.Context())
+		m.must(err)
+		m.equal(c.want, m.files()[upgrade.KeyFile])
+		m.equal("agent: true\n", m.files()[configFile("server")]) // a released holt must know every key
 	}
 }
