@@ -36,7 +36,7 @@ KUBECTL    := bin/kubectl --kubeconfig $(KUBECONFIG)
 # What the shim needs to build: a C compiler, a static libc and libseccomp.
 BUILD_PACKAGES := gcc libc6-dev libseccomp-dev pkg-config
 # What the tests look at the machine with. Holt itself executes none of it.
-TEST_PACKAGES  := iproute2 nftables iptables procps e2fsprogs dbus-daemon curl
+TEST_PACKAGES  := iproute2 nftables iptables procps e2fsprogs dbus-daemon curl minisign
 
 # $(call install,PACKAGES): asks apt only for what is missing, so that a machine without a network can build again.
 define install
@@ -82,8 +82,8 @@ kubectl: ## bin/kubectl
 CROSS_amd64 := gcc-x86-64-linux-gnu libc6-dev-amd64-cross
 CROSS_arm64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross
 
-dist: build-packages ## bin/dist: an archive, a .deb and an .rpm for each of ARCHES="amd64 arm64"
-	$(call install,zstd $(foreach arch,$(filter-out $(shell go env GOHOSTARCH),$(ARCHES)),$(CROSS_$(arch))))
+dist: build-packages ## bin/dist: an archive, a .deb and an .rpm for each of ARCHES="amd64 arm64"; MINISIGN_KEY=FILE signs them
+	$(call install,zstd $(if $(MINISIGN_KEY),minisign) $(foreach arch,$(filter-out $(shell go env GOHOSTARCH),$(ARCHES)),$(CROSS_$(arch))))
 	VERSION='$(VERSION)' SHIM_TAGS='$(SHIM_TAGS)' KUBECTL_LDFLAGS='-s -w$(KUBERNETES_VERSION)' packaging/dist.sh $(ARCHES)
 
 run: build images kubectl ## start a local cluster of SERVERS=3 and AGENTS=2, and apply examples/

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # dist.sh ARCH... builds the release into bin/dist. `make dist` calls it, and sets VERSION, SHIM_TAGS and KUBECTL_LDFLAGS.
+# MINISIGN_KEY may name a secret key of minisign. Then each binary and each file of the release gets a signature.
 set -euo pipefail
 cd "$(dirname "$(realpath "$0")")/.."
 export LC_ALL=C GOOS=linux GOAMD64=v1 GOARM64=v8.0
@@ -10,6 +11,11 @@ declare -A triplets=([amd64]=x86_64-linux-gnu [arm64]=aarch64-linux-gnu)
 for arch in "${@:-none}"; do
 	[ -n "${triplets[$arch]:-}" ] || { echo "make dist: ARCHES has \"$arch\"; use amd64, arm64 or both" >&2; exit 2; }
 done
+key=${MINISIGN_KEY:-}
+if [ -n "$key" ] && ! [[ -f $key && -r $key ]]; then
+	echo "make dist: MINISIGN_KEY=$key is not a readable file; minisign -G makes a secret key" >&2
+	exit 2
+fi
 out=$PWD/bin/dist
 work=$PWD/bin/dist-work # kept, because go does not link a program again that is up to date
 
@@ -26,9 +32,15 @@ foreign_seccomp() (
 	rm -r lists libseccomp-dev_*.deb
 )
 
+# sign FILE... writes each FILE.minisig. minisign's own comment has the time, with which two builds would differ.
+sign() {
+	[ -z "$key" ] || minisign -S -H -s "$key" -t "holt $VERSION" -m "$@"
+}
+
 build() (
 	arch=$1 dir=$work/$1
 	mkdir -p "$dir"
+	rm -f "$dir/holt.minisig"
 	export GOARCH=$arch
 	if [ "$arch" = "$(go env GOHOSTARCH)" ]; then
 		libc=libc6-dev seccomp=$(dpkg-query -W -f '${Version}' "libseccomp-dev:$arch")
@@ -47,6 +59,7 @@ build() (
 	printf '{"Replace": {"agent/shim/binary/holt-shim": "%s", "cli/kubectl/%s": "%s"}}' \
 		"$dir/holt-shim" "$packed" "$dir/kubectl.zst" >"$dir/overlay.json"
 	go build -overlay "$dir/overlay.json" -ldflags "-s -w -X github.com/holt-project/holt/cli.version=$VERSION" -o "$dir/holt" .
+	sign "$dir/holt"
 	"$work/tools" -version "$VERSION" -arch "$arch" -programs "$dir" -out "$out" -goroot "$(go env GOROOT)" \
 		-modules "$(go env GOMODCACHE)" -glibc "$(dpkg-query -W -f '${Version}\n' "$libc" | sed -n 1p)" -libseccomp "$seccomp"
 )
@@ -55,5 +68,5 @@ rm -rf "$out"
 mkdir -p "$out"
 go -C packaging/tools build -ldflags '-s -w' -o "$work/tools" .
 for arch; do build "$arch"; done
-cd "$out"
-sha256sum holt* | tee SHA256SUMS
+(cd "$out" && sha256sum holt* | tee SHA256SUMS)
+sign "$out"/*

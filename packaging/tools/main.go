@@ -1,8 +1,10 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -35,7 +37,7 @@ func main() {
 	var r release
 	flag.StringVar(&r.version, "version", "", "Holt's version, as git describe prints it")
 	flag.StringVar(&r.arch, "arch", "", "amd64 or arm64")
-	flag.StringVar(&r.programs, "programs", "", "folder of holt, and of the holt-shim and kubectl inside it")
+	flag.StringVar(&r.programs, "programs", "", "folder of holt, of holt.minisig if it is signed, and of the holt-shim and kubectl inside it")
 	flag.StringVar(&r.out, "out", "", "folder of the results")
 	flag.StringVar(&r.goroot, "goroot", "", "GOROOT")
 	flag.StringVar(&r.modules, "modules", "", "GOMODCACHE")
@@ -69,6 +71,12 @@ func (r *release) write() error {
 		"systemd/networkd.conf.d/holt.conf":              "packaging/networkd/holt.conf",
 	})
 	if err != nil {
+		return err
+	}
+	err = all.read(map[string]string{"holt.minisig": filepath.Join(r.programs, "holt.minisig")})
+	if errors.Is(err, fs.ErrNotExist) {
+		delete(all, "holt.minisig") // the release is not signed
+	} else if err != nil {
 		return err
 	}
 	if err := r.writeArchive(all); err != nil {
