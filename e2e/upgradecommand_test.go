@@ -21,10 +21,11 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/internal/upgrade/upgradetest"
 )
 
 // TestUpgradeCommand takes three machines with server and agent, and a plain node, from release v0.2.0 to this build.
-// From there it takes them to a broken binary and to a good one. No container restarts.
+// Then one server gets a key, and the machines go to a broken binary and to a good one. No container restarts.
 func TestUpgradeCommand(t *testing.T) {
 	sideBySide(t, long)
 	released := programs
@@ -37,8 +38,9 @@ func TestUpgradeCommand(t *testing.T) {
 	// This server passes an unknown flag to its agent, so its machine never becomes ready.
 	broken := bytes.ReplaceAll(old, []byte("--token-file=/dev/stdin"), []byte("--token-fail=/dev/stdin"))
 	goodFile, brokenFile := filepath.Join(t.TempDir(), "holt"), filepath.Join(t.TempDir(), "holt")
-	testkit.Must(t, os.WriteFile(goodFile, good, 0o600))
-	testkit.Must(t, os.WriteFile(brokenFile, broken, 0o600))
+	signer := upgradetest.NewSigner(t)
+	signer.WriteSigned(t, goodFile, good)
+	signer.WriteSigned(t, brokenFile, broken)
 
 	c := ownClusterOf(t, released, harness.Size{Servers: 3, Agents: 1, Combined: true})
 	u := &upgrade{t: t, cluster: c}
@@ -50,6 +52,13 @@ func TestUpgradeCommand(t *testing.T) {
 	u.underLoad(programs.Holt, old)
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
 	u.checkRights()
+
+	// The release's command knows no signatures. The release's binary accepts the settings of a machine with a key.
+	signer.WriteKey(t, c.Local.UpgradeKeyFile("server-2"))
+	u.commandOf(released.Holt, 1, "server server-1: the binary is refused: server server-2 requires", "--to", goodFile)
+	signedRelease := filepath.Join(t.TempDir(), "holt")
+	signer.WriteSigned(t, signedRelease, shared)
+	u.command(0, "all checks passed: 4 to upgrade", "--to", signedRelease, "--dry-run")
 
 	// The agent is away for longer than the pods' toleration, and than the fence of the StatefulSet.
 	u.command(1, "because the new binary was not ready within 7s", "--to", brokenFile, "--timeout", "7s")
@@ -111,7 +120,12 @@ func (u *upgrade) openConnections(urls []string) (askAgain func()) {
 // command runs holt upgrade.
 func (u *upgrade) command(exitCode int, says string, args ...string) {
 	u.t.Helper()
-	cmd := exec.CommandContext(within(u.t, 5*bound), programs.Holt, append([]string{"upgrade", "--kubeconfig", u.cluster.Local.Kubeconfig()}, args...)...)
+	u.commandOf(programs.Holt, exitCode, says, args...)
+}
+
+func (u *upgrade) commandOf(holt string, exitCode int, says string, args ...string) {
+	u.t.Helper()
+	cmd := exec.CommandContext(within(u.t, 5*bound), holt, append([]string{"upgrade", "--kubeconfig", u.cluster.Local.Kubeconfig()}, args...)...)
 	out, err := cmd.CombinedOutput()
 	u.t.Logf("holt upgrade %s:\n%s", args, out)
 	if cmd.ProcessState.ExitCode() != exitCode || !bytes.Contains(out, []byte(says)) {

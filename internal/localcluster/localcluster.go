@@ -166,6 +166,9 @@ func (s *Cluster) DataDir(host string) string { return hostPaths(s.dir, host).da
 // RunDir is where a host keeps what does not outlive a boot.
 func (s *Cluster) RunDir(host string) string { return hostPaths(s.dir, host).run }
 
+// UpgradeKeyFile takes the place of /etc/holt/upgrade.pub for a host. Up does not create it.
+func (s *Cluster) UpgradeKeyFile(host string) string { return hostPaths(s.dir, host).upgradeKeys }
+
 // Hosts lists the hosts, servers first. Only a server that runs and answers within two seconds can be the leader.
 func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)

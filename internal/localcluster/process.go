@@ -37,6 +37,7 @@ func (h *host) spawn() error {
 	// The hosts share one binary, so holt upgrade gives each host its own.
 	upgraded := filepath.Join(h.paths.dir, "holt")
 	cmd.Env = append(cmd.Env, upgrade.InstallVariable+"="+upgraded)
+	cmd.Env = append(cmd.Env, upgrade.KeyFileVariable+"="+h.paths.upgradeKeys)
 	if _, err := os.Stat(upgraded); err == nil {
 		cmd.Path = upgraded
 	}

@@ -200,7 +200,7 @@ const (
 	hostsFolder     = "hosts"
 )
 
-type paths struct{ dir, data, log, run, logFile, cutMark, agentConfig string }
+type paths struct{ dir, data, log, run, logFile, cutMark, agentConfig, upgradeKeys string }
 
 func hostPaths(dir, host string) paths {
 	base := filepath.Join(dir, hostsFolder, host)
@@ -211,6 +211,7 @@ func hostPaths(dir, host string) paths {
 		run:         filepath.Join(base, "run"),
 		logFile:     filepath.Join(base, "log", "holt.log"),
 		agentConfig: filepath.Join(base, "agent.json"),
+		upgradeKeys: filepath.Join(base, "upgrade.pub"),
 		cutMark:     filepath.Join(base, "cut"),
 	}
 }
