@@ -162,13 +162,19 @@ func (a *localAgent) runOnce(ctx context.Context, notify *fdstore.Relay) error {
 	return cmd.Wait()
 }
 
-// ensureToken makes a join token if the agent has no valid certificate. Otherwise the agent starts without waiting for
-// the server, which may lack a majority.
+// needsToken reports whether the agent lacks a valid certificate of a CA that its server trusts.
+func (a *localAgent) needsToken() bool {
+	id, idErr := pki.LoadIdentity(filepath.Join(a.dataDir, identityDir))
+	server, serverErr := pki.LoadIdentity(filepath.Join(a.server.DataDir, identityDir))
+	cert, certErr := pki.ParseCertificate(id.CertPEM)
+	return errors.Join(idErr, serverErr, certErr) != nil || time.Now().After(cert.NotAfter) || !server.Trust().Trusts(cert)
+}
+
+// ensureToken makes a join token if the agent needs one. Otherwise the agent starts without waiting for the server, which may
+// lack a majority.
 func (a *localAgent) ensureToken(ctx context.Context) error {
-	if id, err := pki.LoadIdentity(filepath.Join(a.dataDir, identityDir)); err == nil {
-		if ended, err := id.Ended(time.Now()); !ended {
-			return err
-		}
+	if !a.needsToken() {
+		return nil
 	}
 	if err := a.awaitServer(ctx); err != nil || time.Since(a.tokenMade) < agentTokenTTL/2 {
 		return err

@@ -93,6 +93,10 @@ func TestRotation(t *testing.T) {
 	pods, err = c.AwaitPods(within(t, bound), rotationNamespace, "", 3, nil)
 	testkit.Must(t, err)
 	r.execInAll(pods)
+
+	t.Run("no server goes back", func(t *testing.T) {
+		(&upgrade{t: t, cluster: c}).command(1, "it does not know key-rotation", "--to", releasedBinary(t, "v0.2.0"))
+	})
 }
 
 type rotationRun struct {

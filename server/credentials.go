@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -160,7 +161,11 @@ func (c *Config) createCluster(now time.Time) (credentials, error) {
 
 // saveGossipKeys writes the keys one after the other. There are two only during a rotation.
 func (c *Config) saveGossipKeys(keys [][]byte) error {
-	return datadir.WriteFile(c.path(gossipKeyFile), slices.Concat(keys...))
+	content := slices.Concat(keys...)
+	if stored, _ := os.ReadFile(c.path(gossipKeyFile)); bytes.Equal(stored, content) { // a start on a full disk writes nothing
+		return nil
+	}
+	return datadir.WriteFile(c.path(gossipKeyFile), content)
 }
 
 func (c *Config) saveCredentials(id pki.Identity, gossipKeys [][]byte) error {

@@ -164,16 +164,20 @@ func TestRevokedNodeStaysOut(t *testing.T) {
 	_, err = backup.NewClient(admin).Restore(t.Context(), file, encryption.Ring{})
 	must(err)
 	for _, r := range []client.Request{renew, {Method: http.MethodGet, Path: "/api/v1/services"}} {
-		if err := node.Do(t.Context(), r, nil); !apierrors.IsUnauthorized(err) {
-			t.Errorf("%s: %v", r.Path, err)
-		}
+		eventually(t, func() bool { // the server may close the connection before it answers
+			err := node.Do(t.Context(), r, nil)
+			if err == nil {
+				t.Fatalf("%s is allowed", r.Path)
+			}
+			return apierrors.IsUnauthorized(err)
+		})
 	}
 	if _, err := joinAgent(t, c, "stolen"); !strings.Contains(fmt.Sprint(err), "revoked") {
 		t.Errorf("joining under the name: %v", err)
 	}
 	key := auth.RevocationKey("system:node:stolen")
 	must(admin.Delete(t.Context(), corev1.SchemeGroupVersion.WithResource(key.Resource), key.Namespace, key.Name, metav1.DeleteOptions{}))
-	must(node.Do(t.Context(), renew, nil))
+	eventually(t, func() bool { return node.Do(t.Context(), renew, nil) == nil })
 }
 
 func TestAgentGetsNoNameOfTheAPI(t *testing.T) {

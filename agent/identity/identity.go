@@ -51,13 +51,13 @@ type Identity struct {
 	Grant join.Grant
 	cfg   Config
 
-	// following is held while keys are fetched and applied. It guards revision and useGossipKeys.
-	following     sync.Mutex
-	revision      uint64
-	useGossipKeys []func([][]byte) error
+	// following is held while keys are fetched and applied. It guards revision.
+	following sync.Mutex
+	revision  uint64
 
-	mu     sync.Mutex
-	stored join.Grant // as in the data folder; guarded by mu
+	mu            sync.Mutex
+	stored        join.Grant // as in the data folder; guarded by mu, like useGossipKeys
+	useGossipKeys []func([][]byte) error
 }
 
 // Open reads the identity from the data folder, or joins the cluster. If it needs a server, it waits until ctx ends.
@@ -85,14 +85,15 @@ func (i *Identity) KeepRenewed(ctx context.Context, api *client.Client) {
 
 // SaveServers replaces the servers in the stored grant, for the next start.
 func (i *Identity) SaveServers(urls []string) error {
-	return i.updateGrant(func(g *join.Grant) { g.Servers = urls })
-}
-
-func (i *Identity) updateGrant(change func(*join.Grant)) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	g := i.stored
-	change(&g)
+	g.Servers = urls
+	return i.store(g)
+}
+
+// store needs mu.
+func (i *Identity) store(g join.Grant) error {
 	err := i.cfg.saveGrant(g)
 	if err == nil {
 		i.stored = g

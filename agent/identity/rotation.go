@@ -31,10 +31,10 @@ func (i *Identity) GossipKeys() [][]byte {
 
 // UseGossipKeys calls use with the gossip keys now and after each change, one call at a time.
 func (i *Identity) UseGossipKeys(use func([][]byte) error) error {
-	i.following.Lock()
-	defer i.following.Unlock()
+	i.mu.Lock()
+	defer i.mu.Unlock()
 	i.useGossipKeys = append(i.useGossipKeys, use)
-	return use(i.GossipKeys())
+	return use(i.stored.GossipKeys())
 }
 
 // KeepKeys follows the cluster's keys until ctx ends.
@@ -75,11 +75,14 @@ func (i *Identity) FollowKeys(ctx context.Context, api *client.Client, revision 
 	return nil
 }
 
-func (i *Identity) setGossipKeys(keys [][]byte) (err error) {
+func (i *Identity) setGossipKeys(keys [][]byte) error {
 	if len(keys) == 0 {
 		return errors.New("the server has sent no gossip key")
 	}
-	if slices.EqualFunc(keys, i.GossipKeys(), bytes.Equal) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	g := i.stored
+	if slices.EqualFunc(keys, g.GossipKeys(), bytes.Equal) {
 		return nil
 	}
 	for _, use := range i.useGossipKeys {
@@ -87,5 +90,6 @@ func (i *Identity) setGossipKeys(keys [][]byte) (err error) {
 			return err
 		}
 	}
-	return i.updateGrant(func(g *join.Grant) { g.GossipKey, g.OtherGossipKeys = keys[0], keys[1:] })
+	g.GossipKey, g.OtherGossipKeys = keys[0], keys[1:]
+	return i.store(g)
 }

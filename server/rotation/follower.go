@@ -16,8 +16,11 @@ import (
 	"github.com/holt-project/holt/server/clusterkeys"
 )
 
-// followPause limits how often a busy cluster makes the Follower look at all connections.
-const followPause = 250 * time.Millisecond
+const (
+	// followPause limits how often a busy cluster makes the Follower look at all connections.
+	followPause = 250 * time.Millisecond
+	followRetry = 10 * time.Second
+)
 
 // Follower makes a server use the keys of its state, and ends the connections of refused certificates.
 type Follower struct {
@@ -39,11 +42,12 @@ func (f *Follower) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		v := f.Store.View()
 		f.Disconnect(func(cert *x509.Certificate) bool { return auth.Refusal(v, f.ClusterID, cert) != nil })
+		seen := v.Revision()
 		if err := f.follow(ctx); err != nil {
 			f.Log.Error("the server cannot use the cluster's keys; it is tried again", "error", err)
-			sleep.For(ctx, 10*time.Second)
-		} else if f.Store.WaitChange(ctx, v.Revision(), "secrets", "nodes") == nil {
-			sleep.For(ctx, followPause)
+			sleep.For(ctx, followRetry)
+		} else if sleep.For(ctx, followPause) {
+			_ = f.Store.WaitChange(ctx, seen, "secrets", "nodes") // it fails only when ctx ends
 		}
 	}
 }

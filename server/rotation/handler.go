@@ -42,7 +42,7 @@ type Status struct {
 // Step asks for the phase after From. It changes nothing if the rotation is in another phase, or has to wait.
 type Step struct {
 	From Phase `json:"from,omitempty"`
-	// Keys are the keys to replace, if From is None.
+	// Keys are the keys to replace. They count only in the step that begins a rotation.
 	Keys  []string `json:"keys,omitempty"`
 	Force bool     `json:"force,omitempty"`
 }

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/protected"
 )
 
 // bind returns what a token of the account says about itself when it is bound to an object, which may be nil.
@@ -27,7 +28,11 @@ func bind(v fsm.View, sa *corev1.ServiceAccount, to *authenticationv1.BoundObjec
 		}
 		bound = s.Pod
 	case gvk.Group == "" && gvk.Kind == "Secret":
-		s.Secret, err = lookUp(v, fsm.Key{Resource: "secrets", Namespace: sa.Namespace, Name: to.Name})
+		key := fsm.Key{Resource: "secrets", Namespace: sa.Namespace, Name: to.Name}
+		if protected.Hidden(key) { // the answer would tell whether it exists
+			return nil, apierrors.NewBadRequest("cannot bind a token to one of the cluster's own keys")
+		}
+		s.Secret, err = lookUp(v, key)
 		bound = s.Secret
 	case gvk.Group == "" && gvk.Kind == "Node":
 		s.Node, err = lookUp(v, fsm.Key{Resource: "nodes", Name: to.Name})
