@@ -327,6 +327,8 @@ func (r *rotationRun) leaveOut(node string) {
 	testkit.Must(r.t, c.Local.Stop(within(r.t, bound), node))
 	r.interruptAt("kubectl delete node "+node, "ca")
 	r.rotate(0, "Done.", "ca", "--force", "--yes")
+	_, err := c.Leader(within(r.t, bound)) // holt hosts needs no new kubeconfig
+	testkit.Must(r.t, err)
 	r.adoptNewKubeconfig()
 
 	fresh := strings.TrimSpace(holt(r.t, "token", "create", "--kubeconfig", c.Local.Kubeconfig()))

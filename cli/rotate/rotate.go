@@ -171,9 +171,7 @@ func (r *run) ask(ctx context.Context, step *rotation.Step) (rotation.Status, er
 		switch {
 		case apierrors.IsNotFound(err):
 			return s, errors.New("the servers cannot rotate keys: upgrade the cluster first, with holt upgrade")
-		case client.IsUnknownAuthority(err):
-			return s, fmt.Errorf("the cluster has dropped the CA of %s: use the new kubeconfig, or a server's admin.kubeconfig", r.Kubeconfig)
-		case err == nil, errors.As(err, &status) && status.Status().Code < 500, time.Since(began) > giveUp:
+		case err == nil, client.IsUnknownAuthority(err), errors.As(err, &status) && status.Status().Code < 500, time.Since(began) > giveUp:
 			return s, err
 		case !said && time.Since(began) > quiet:
 			said = true

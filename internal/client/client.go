@@ -198,6 +198,9 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 			c.Login.Refused()
 			return nil, fmt.Errorf("%w: the kubeconfig's credentials are expired, revoked or wrong; log in again", err)
 		}
+		if c.Login != nil && IsUnknownAuthority(err) {
+			return nil, fmt.Errorf("%w: after holt rotate, use the new kubeconfig, or copy a server's admin.kubeconfig again", err)
+		}
 		var status apierrors.APIStatus
 		if errors.As(err, &status) && !unavailable(status) {
 			return nil, err

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/holt-project/holt/internal/client"
 )
 
 // Cluster is a handle on a cluster. Any number may exist for one cluster, in any number of processes.
@@ -185,11 +187,21 @@ func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {
 				return err
 			}
 			if cluster != nil && h.Role == RoleServer && hosts[i].State == StateRunning {
-				// One that does not answer does not lead, as far as anybody here can know.
-				hosts[i].Leader, _ = cluster.Status(ctx, h.Address)
+				hosts[i].Leader = leads(ctx, cluster, h)
 			}
 			return nil
 		})
 	}
 	return hosts, group.Wait()
+}
+
+// leads is false for a server that does not answer.
+func leads(ctx context.Context, cluster API, h *host) bool {
+	leader, err := cluster.Status(ctx, h.Address)
+	if client.IsUnknownAuthority(err) { // after holt rotate, only the server's own file works
+		if own, err := (adminKubeconfig{file: filepath.Join(h.paths.data, "admin.kubeconfig")}).api(); err == nil {
+			leader, _ = own.Status(ctx, h.Address)
+		}
+	}
+	return leader
 }
