@@ -16,12 +16,18 @@ import (
 	"golang.org/x/net/http2"
 )
 
+// stretch is how much of its body /wait?read reads.
+const stretch = 32 << 10
+
 // answer acts by the request's path. Its default is to return the body.
 func answer(ctx context.Context, w Writer, r *http.Request) {
 	var body []byte
 	var err error
 	switch r.URL.Path {
 	case "/wait":
+		if r.URL.RawQuery == "read" {
+			io.CopyN(io.Discard, r.Body, stretch)
+		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(10 * time.Minute):

@@ -18,15 +18,15 @@ import (
 
 const (
 	maxStreams = 128
-	// maxHandlers also counts the handlers of streams that the client has reset.
-	maxHandlers  = 2 * maxStreams
-	frameSize    = 16 << 10
-	streamWindow = 256 << 10
-	connWindow   = 1 << 20 // the most of clients' bodies that one connection holds
-	// maxHeadBytes bounds the decoded heads of one connection's handlers. Compression lets few bytes stand for a large head.
-	maxHeadBytes = 2 << 20
-	refundAt     = 32 << 10
-	uploadGrace  = time.Second // after an early answer
+	// maxHandlers also counts the handlers of streams that the client has reset. Further streams wait for a handler.
+	maxHandlers = 2 * maxStreams
+	// Compression lets few bytes stand for a large head. A head is inflated if it exceeds twice its frames by inflatedBy,
+	// which takes repeated fields. Only maxInflated handlers of a connection have such a head.
+	inflatedBy    = 16 << 10
+	maxInflated   = 32
+	frameSize     = 16 << 10
+	maxFrameBytes = 2 * MaxHeaderBytes // of a frame with its CONTINUATION frames
+	uploadGrace   = time.Second        // after an early answer
 	// minLinger lets the client of a long idle connection read GOAWAY. A sleeping client never closes its side.
 	minLinger = 250 * time.Millisecond
 
@@ -46,14 +46,15 @@ type http2Conn struct {
 	wake    chan struct{} // for the writing goroutine
 
 	mu        sync.Mutex // also guards the streams
-	room      sync.Cond  // out has shrunk, a send window has grown, or a stream was closed
+	room      sync.Cond  // out has shrunk, or a stream was closed
 	out       output
 	framer    *http2.Framer // writes to out
 	encoder   *hpack.Encoder
 	block     bytes.Buffer // of the encoder
 	streams   map[uint32]*stream
 	handlers  int
-	headBytes int
+	waiting   []*stream // for a handler
+	inflated  int       // handlers with an inflated head
 	lastID    uint32
 	skippedID uint32 // the highest ID below lastID that the client has not used
 	resetID   uint32 // of the highest stream that the server has reset
@@ -64,13 +65,10 @@ type http2Conn struct {
 
 	sendWindow, newSendWindow int64 // of the connection, and of a new stream
 	dataSent                  int64
-	inflow                    inflow
+	unrefunded, wideStreams   int
 	goingAway                 bool // new streams are refused
 	closed                    bool // nothing more is put into out
 }
-
-// inflow counts the bytes of a receive window that the client has not got back.
-type inflow struct{ taken, consumed int }
 
 func serveHTTP2(s *Server, conn net.Conn, reader *bufio.Reader, handler Handler) {
 	c := &http2Conn{
@@ -80,7 +78,7 @@ func serveHTTP2(s *Server, conn net.Conn, reader *bufio.Reader, handler Handler)
 	c.room.L, c.framer, c.encoder = &c.mu, http2.NewFramer(&c.out, nil), hpack.NewEncoder(&c.block)
 	c.locked(func() {
 		c.framer.WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: maxStreams},
-			http2.Setting{ID: http2.SettingInitialWindowSize, Val: streamWindow}, http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: MaxHeaderBytes})
+			http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: MaxHeaderBytes})
 		c.framer.WriteWindowUpdate(0, connWindow-initialWindow)
 		c.idleTimer = time.AfterFunc(idleTimeout, func() { c.locked(c.checkIdle) })
 	})
@@ -100,7 +98,7 @@ func serveHTTP2(s *Server, conn net.Conn, reader *bufio.Reader, handler Handler)
 			c.sendGoAway(c.lastID, http2.ErrCode(code))
 			c.close()
 		})
-		io.CopyN(io.Discard, reader, 2*connWindow) // until the client or writeLoop closes
+		io.CopyN(io.Discard, reader, 2<<20) // until the client or writeLoop closes
 	}
 }
 
@@ -163,7 +161,7 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 	framer.SetMaxReadFrameSize(frameSize)
 	framer.SetReuseFrames()
 	for first := true; ; first = false {
-		limited.N = 2 * MaxHeaderBytes // ends a row of empty CONTINUATION frames
+		limited.N = maxFrameBytes // ends a row of empty CONTINUATION frames
 		head, err := framer.ReadFrameHeader()
 		if err != nil {
 			return err
@@ -179,7 +177,7 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 		if mayWait || first {
 			c.conn.SetReadDeadline(time.Time{})
 		}
-		c.locked(func() { err = c.receive(head, frame, err) })
+		c.locked(func() { err = c.receive(head, frame, maxFrameBytes-int(limited.N), err) })
 		if err != nil {
 			return err
 		}
@@ -223,35 +221,4 @@ func (c *http2Conn) close() {
 		s.close()
 	}
 	c.room.Broadcast()
-}
-
-// refund gives consumed bytes of a receive window back, in batches.
-func (c *http2Conn) refund(id uint32, flow *inflow, n int) {
-	if flow.consumed += n; flow.consumed >= refundAt && !c.closed {
-		c.framer.WriteWindowUpdate(id, uint32(flow.consumed))
-		*flow = inflow{taken: flow.taken - flow.consumed}
-	}
-}
-
-// credit limits the frames that cause work and bring no request forward, such as resets and pings. Time and the frames
-// of answers pay the debt off.
-type credit struct {
-	debt float64
-	at   time.Time
-}
-
-const (
-	maxDebt         = 1000
-	creditPerSecond = 100
-	creditPerFrame  = 4
-)
-
-func (c *credit) earn() { c.debt = max(c.debt-creditPerFrame, 0) }
-
-func (c *credit) spend() error {
-	now := time.Now()
-	if c.debt, c.at = max(c.debt-now.Sub(c.at).Seconds()*creditPerSecond, 0)+1, now; c.debt > maxDebt {
-		return http2.ConnectionError(http2.ErrCodeEnhanceYourCalm)
-	}
-	return nil
 }

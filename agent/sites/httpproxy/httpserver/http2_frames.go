@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"net/textproto"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/net/http2"
 )
@@ -17,8 +19,9 @@ const (
 	errFlowControl = http2.ConnectionError(http2.ErrCodeFlowControl)
 )
 
-// receive handles a frame, or the parser's error for it. An error that it returns ends the connection.
-func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, err error) error {
+// receive handles a frame, or the parser's error for it. size includes the CONTINUATION frames. An error that receive
+// returns ends the connection.
+func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int, err error) error {
 	for c.out.len() > 4*flushAt && !c.closed { // a client that does not read gets no more replies
 		c.flush()
 		c.room.Wait()
@@ -55,7 +58,7 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, err error
 	switch f := frame.(type) {
 	case *http2.MetaHeadersFrame:
 		if opens {
-			return c.open(f)
+			return c.open(f, size)
 		}
 		return c.receiveTrailers(s, f)
 	case *http2.PriorityFrame:
@@ -79,7 +82,9 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, err error
 		}
 	case *http2.RSTStreamFrame:
 		if s != nil {
-			s.close()
+			if s.close(); time.Since(s.opened) >= giveUpAge {
+				c.credit.earn(2) // for the reset, and for the PING that Go's client adds
+			}
 		}
 	case *http2.GoAwayFrame:
 		c.goAway()
@@ -120,22 +125,20 @@ func (c *http2Conn) receiveTrailers(s *stream, f *http2.MetaHeadersFrame) error 
 
 func (c *http2Conn) receiveData(s *stream, f *http2.DataFrame) error {
 	size := int(f.Length)
-	if c.inflow.taken += size; c.inflow.taken > connWindow {
-		return errFlowControl
-	}
+	c.arrived(size)
 	if len(f.Data()) == 0 && (s == nil || !f.StreamEnded()) {
 		if err := c.credit.spend(); err != nil {
 			return err
 		}
 	}
 	if s == nil {
-		if c.refund(0, &c.inflow, size); f.StreamID <= c.resetID { // the frame may have crossed the reset
+		if f.StreamID <= c.resetID { // the frame may have crossed the reset
 			return nil
 		}
 		return c.refuse(f.StreamID, http2.ErrCodeStreamClosed)
 	}
-	if s.inflow.taken += size; s.inflow.taken > streamWindow {
-		return errFlowControl
+	if s.receiveWindow -= size; s.receiveWindow < 0 && !s.bodyEnded {
+		return c.refuse(s.id, http2.ErrCodeFlowControl)
 	}
 	s.consumed(size - len(f.Data())) // the padding
 	return s.receive(f.Data(), f.StreamEnded())
@@ -146,14 +149,19 @@ func (c *http2Conn) receiveWindow(s *stream, f *http2.WindowUpdateFrame) error {
 		if c.sendWindow += int64(f.Increment); c.sendWindow > maxWindow {
 			return errFlowControl
 		}
+		if c.sendWindow == int64(f.Increment) { // the window was used up
+			for _, s := range c.streams {
+				s.changed.Broadcast()
+			}
+		}
 	} else if s != nil {
 		if s.sendWindow += int64(f.Increment); s.sendWindow > maxWindow {
 			return c.refuse(s.id, http2.ErrCodeFlowControl)
 		}
+		s.changed.Broadcast()
 	}
-	c.room.Broadcast()
-	if f.Increment < frameSize/16 || f.StreamID != 0 && s == nil {
-		return c.credit.spend()
+	if f.Increment < tinyWindow || f.StreamID != 0 && s == nil {
+		return c.credit.spendUpdate(f.Increment)
 	}
 	return nil
 }
@@ -170,33 +178,56 @@ func (c *http2Conn) applySetting(setting http2.Setting) error {
 			if s.sendWindow += int64(setting.Val) - c.newSendWindow; s.sendWindow > maxWindow {
 				return errFlowControl
 			}
+			s.changed.Broadcast()
 		}
 		c.newSendWindow = int64(setting.Val)
-		c.room.Broadcast()
 	}
 	return c.credit.spend()
 }
 
-func (c *http2Conn) open(f *http2.MetaHeadersFrame) error {
-	if c.goingAway || len(c.streams) >= maxStreams || c.handlers >= maxHandlers || c.headBytes >= maxHeadBytes {
+func (c *http2Conn) open(f *http2.MetaHeadersFrame, size int) error {
+	decoded := 0
+	for _, field := range f.Fields {
+		decoded += int(field.Size())
+	}
+	inflated, mustWait := decoded > 2*size+inflatedBy, c.handlers >= maxHandlers
+	if c.goingAway || len(c.streams) >= maxStreams || inflated && (mustWait || c.inflated >= maxInflated) {
 		return c.refuse(f.StreamID, http2.ErrCodeRefusedStream)
 	}
-	s := &stream{conn: c, id: f.StreamID, handler: c.handler, sendWindow: c.newSendWindow, bodyEnded: f.StreamEnded(), expected: -1}
+	s := &stream{
+		conn: c, id: f.StreamID, handler: c.handler, opened: time.Now(), inflated: inflated,
+		sendWindow: c.newSendWindow, receiveWindow: initialWindow, bodyEnded: f.StreamEnded(), expected: -1,
+	}
 	if f.Truncated {
 		s.handler = refuseLargeHead
 	} else if f.Priority.StreamDep == s.id || !s.parseRequest(f) {
 		return c.refuse(s.id, http2.ErrCodeProtocol)
 	}
-	s.readable.L = &c.mu
+	s.changed.L = &c.mu
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	c.streams[s.id] = s
-	c.handlers++
-	for _, field := range f.Fields {
-		s.headBytes += int(field.Size())
+	if c.streams[s.id] = s; inflated {
+		c.inflated++
 	}
-	c.headBytes += s.headBytes
-	c.server.start(s)
+	if mustWait {
+		c.waiting = append(c.waiting, s)
+	} else {
+		c.handlers++
+		c.server.start(s)
+	}
 	return nil
+}
+
+// endHandler gives the place of a handler that has returned to the stream that has waited longest.
+func (c *http2Conn) endHandler(s *stream) {
+	if s.inflated {
+		c.inflated--
+	}
+	if len(c.waiting) == 0 {
+		c.handlers--
+		return
+	}
+	c.server.start(c.waiting[0])
+	c.waiting = slices.Delete(c.waiting, 0, 1)
 }
 
 func refuseLargeHead(_ context.Context, w Writer, _ *http.Request) {

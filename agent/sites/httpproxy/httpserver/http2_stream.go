@@ -1,12 +1,11 @@
 package httpserver
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,26 +15,32 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
+// minProgress is how much of an answer a client must take within StallTimeout. Go's client refunds its window in such steps.
+const minProgress = 4 << 10
+
 var errStreamClosed = errors.New("the client's stream is closed")
 
 // stream is the Body and the Writer of one request of HTTP/2. Its unexported methods, except run, need the connection's lock.
 type stream struct {
-	conn      *http2Conn
-	id        uint32
-	handler   Handler
-	request   http.Request
-	ctx       context.Context
-	cancel    context.CancelFunc
-	closed    bool
-	headBytes int
+	conn     *http2Conn
+	id       uint32
+	handler  Handler
+	request  http.Request
+	ctx      context.Context
+	cancel   context.CancelFunc
+	closed   bool
+	opened   time.Time
+	inflated bool
+	changed  sync.Cond // the body, the read deadline or a send window has changed, or the stream was closed
 
-	readable     sync.Cond
-	body         bytes.Buffer
-	expected     int64 // the rest of Content-Length, or -1
-	bodyEnded    bool
-	owesContinue bool
-	inflow       inflow
-	readDeadline time.Time
+	body          queue
+	expected      int64 // the rest of Content-Length, or -1
+	bodyEnded     bool
+	owesContinue  bool
+	receiveWindow int
+	unrefunded    int // bytes that the handler has read
+	wide          bool
+	readDeadline  time.Time
 
 	status     int
 	header     http.Header
@@ -49,9 +54,8 @@ func (s *stream) run() {
 		if s.answered {
 			s.discardBody()
 		}
-		s.conn.handlers--
-		s.conn.headBytes -= s.headBytes
 		s.reset(http2.ErrCodeInternal)
+		s.conn.endHandler(s)
 	})
 	if s.ctx.Err() == nil {
 		s.handler(s.ctx, s, &s.request)
@@ -61,15 +65,14 @@ func (s *stream) run() {
 // discardBody lets the client end its upload after an early answer. Some clients drop an answer that a reset follows at once.
 func (s *stream) discardBody() {
 	for deadline := time.Now().Add(uploadGrace); !s.closed; {
-		s.consumed(s.body.Len())
-		s.body = bytes.Buffer{}
+		s.consumed(s.body.drop())
 		switch {
 		case s.bodyEnded:
 			s.close()
 		case time.Until(deadline) <= 0:
 			s.reset(http2.ErrCodeNo)
 		default:
-			s.conn.waitUntil(&s.readable, deadline)
+			s.conn.waitUntil(&s.changed, deadline)
 		}
 	}
 }
@@ -83,10 +86,11 @@ func (s *stream) reset(code http2.ErrCode) {
 
 func (s *stream) close() {
 	c := s.conn
-	c.refund(0, &c.inflow, s.body.Len())
-	s.closed, s.body = true, bytes.Buffer{}
+	s.closed = true
+	s.releaseBody()
+	c.waiting = slices.DeleteFunc(c.waiting, func(other *stream) bool { return other == s })
 	s.cancel()
-	s.readable.Broadcast()
+	s.changed.Broadcast()
 	c.room.Broadcast()
 	if delete(c.streams, s.id); len(c.streams) == 0 {
 		if c.idleSince = time.Now(); c.goingAway {
@@ -97,7 +101,6 @@ func (s *stream) close() {
 
 // receive takes a part of the body.
 func (s *stream) receive(data []byte, last bool) error {
-	s.body.Write(data) // first, so that a reset refunds it
 	if s.bodyEnded {
 		return s.conn.refuse(s.id, http2.ErrCodeStreamClosed)
 	}
@@ -106,15 +109,10 @@ func (s *stream) receive(data []byte, last bool) error {
 			return s.conn.refuse(s.id, http2.ErrCodeProtocol)
 		}
 	}
+	s.body.write(data)
 	s.bodyEnded = last
-	s.readable.Broadcast()
+	s.changed.Broadcast()
 	return nil
-}
-
-func (s *stream) consumed(n int) {
-	if s.conn.refund(0, &s.conn.inflow, n); !s.bodyEnded {
-		s.conn.refund(s.id, &s.inflow, n)
-	}
 }
 
 // waitUntil waits for a signal or the deadline, if there is one.
@@ -125,48 +123,6 @@ func (c *http2Conn) waitUntil(signal *sync.Cond, deadline time.Time) {
 	c.flush()
 	signal.Wait()
 }
-
-func (s *stream) Read(p []byte) (int, error) {
-	c := s.conn
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s.owesContinue && !s.headSent && !s.closed {
-		s.owesContinue = false
-		s.writeFields(http.StatusContinue, nil, false)
-	}
-	for !s.closed && !s.answered && !s.bodyEnded && s.body.Len() == 0 {
-		if !s.readDeadline.IsZero() && time.Until(s.readDeadline) <= 0 {
-			return 0, os.ErrDeadlineExceeded
-		}
-		c.waitUntil(&s.readable, s.readDeadline)
-	}
-	if s.closed || s.answered {
-		return 0, errStreamClosed
-	}
-	n, _ := s.body.Read(p)
-	s.consumed(n)
-	c.flush()
-	if s.body.Len() > 0 {
-		return n, nil
-	}
-	if s.body.Cap() > 4*frameSize {
-		s.body = bytes.Buffer{} // or each stream could keep a buffer of its whole window
-	}
-	if s.bodyEnded {
-		return n, io.EOF
-	}
-	return n, nil
-}
-
-func (s *stream) SetReadDeadline(t time.Time) error {
-	s.conn.locked(func() {
-		s.readDeadline = t
-		s.readable.Broadcast()
-	})
-	return nil
-}
-
-func (s *stream) Close() error { return nil }
 
 // WriteHead only keeps the head. An answer without a body then fits one frame, as gRPC requires of its errors.
 func (s *stream) WriteHead(status int, header http.Header) {
@@ -191,7 +147,7 @@ func (s *stream) writeFields(status int, h http.Header, last bool) {
 		}
 		c.encoder.WriteField(hpack.HeaderField{Name: lower, Value: value, Sensitive: lower == "set-cookie"})
 	})
-	c.credit.earn()
+	c.credit.earn(creditPerFrame)
 	if c.block.Len() == 0 {
 		c.framer.WriteData(s.id, last, nil)
 		return
@@ -231,29 +187,46 @@ func (s *stream) Write(p []byte) (written int, err error) {
 	defer c.mu.Unlock()
 	var deadline time.Time
 	var sentBefore int64
-	for written < len(p) {
+	var writtenBefore int
+	for paced := false; written < len(p); {
 		if err := s.sendHead(false); err != nil {
 			return written, err
 		}
 		if n := min(int64(len(p)-written), frameSize, s.sendWindow, c.sendWindow); n > 0 {
+			tiny := n < tinyWindow && written+int(n) < len(p)
+			if paced = tiny && !paced; paced {
+				c.pause(c.credit.tinyFrameDelay())
+				continue
+			}
 			c.framer.WriteData(s.id, false, p[written:][:n])
 			s.sendWindow, c.sendWindow, c.dataSent = s.sendWindow-n, c.sendWindow-n, c.dataSent+n
-			if written += int(n); written == len(p) || n >= frameSize/16 { // tiny windows earn nothing
-				c.credit.earn()
+			c.credit.unreturned += 2 * n
+			if written += int(n); !tiny {
+				c.credit.earn(creditPerFrame)
 			}
 			continue
 		}
 		// A stream is not stalled while it only waits for other streams of the connection.
-		if deadline.IsZero() || s.sendWindow > 0 && c.dataSent-sentBefore >= frameSize {
-			deadline, sentBefore = time.Now().Add(StallTimeout), c.dataSent
+		if deadline.IsZero() || written-writtenBefore >= minProgress || s.sendWindow > 0 && c.dataSent-sentBefore >= minProgress {
+			deadline, sentBefore, writtenBefore = time.Now().Add(StallTimeout), c.dataSent, written
 		}
 		if time.Until(deadline) <= 0 {
 			s.reset(http2.ErrCodeCancel)
 			return written, os.ErrDeadlineExceeded
 		}
-		c.waitUntil(&c.room, deadline)
+		c.waitUntil(&s.changed, deadline)
 	}
 	return written, nil
+}
+
+// pause releases the lock for a while.
+func (c *http2Conn) pause(d time.Duration) {
+	if d > 0 {
+		c.flush()
+		c.mu.Unlock()
+		defer c.mu.Lock()
+		time.Sleep(d)
+	}
 }
 
 func (s *stream) Flush() (err error) {
@@ -275,7 +248,7 @@ func (s *stream) End(trailer http.Header) {
 		} else {
 			s.answered, s.expected = true, -1 // the client may cut its upload short
 			s.cancel()
-			s.readable.Broadcast()
+			s.changed.Broadcast()
 		}
 	})
 }

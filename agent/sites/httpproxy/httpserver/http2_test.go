@@ -116,13 +116,13 @@ var http2Cases = []struct {
 		open(f, 1, "/wait", true)
 		f.WriteData(1, true, []byte("x"))
 	}},
-	{"data beyond the window", "away FLOW_CONTROL_ERROR", func(f *http2.Framer) {
+	{"data beyond the window", "reset FLOW_CONTROL_ERROR", func(f *http2.Framer) {
 		open(f, 1, "/wait", false)
-		for range streamWindow/frameSize + 1 {
+		for range initialWindow/frameSize + 1 {
 			f.WriteData(1, false, make([]byte, frameSize))
 		}
 	}},
-	{"resets give the window back", strings.Repeat("reset STREAM_CLOSED, ", 100) + "away NO_ERROR", func(f *http2.Framer) {
+	{"data after the client's reset", strings.Repeat("reset STREAM_CLOSED, ", 100) + "away NO_ERROR", func(f *http2.Framer) {
 		for id := uint32(1); id < 200; id += 2 {
 			open(f, id, "/wait", false)
 			f.WriteData(id, false, make([]byte, frameSize))
@@ -202,6 +202,12 @@ func TestHTTP2Floods(t *testing.T) {
 		"priorities":   func(f *http2.Framer, id uint32) { f.WritePriority(id, http2.PriorityParam{}) },
 		"empty data":   func(f *http2.Framer, _ uint32) { f.WriteData(1, false, nil) },
 		"tiny windows": func(f *http2.Framer, _ uint32) { f.WriteWindowUpdate(0, 1) },
+		"windows of closed streams": func(f *http2.Framer, id uint32) {
+			if id == 3 {
+				f.WriteRSTStream(1, http2.ErrCodeCancel)
+			}
+			f.WriteWindowUpdate(1, frameSize)
+		},
 		"resets": func(f *http2.Framer, id uint32) {
 			open(f, id, "/wait", true)
 			f.WriteRSTStream(id, http2.ErrCodeCancel)

@@ -1,0 +1,130 @@
+package httpserver
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Only the windows of streams limit the bodies that a connection holds. The connection's window is refunded on arrival,
+// so a handler that does not read blocks no other stream.
+const (
+	connWindow = 16 << 20
+	// A stream starts with initialWindow. The first maxWideStreams whose handlers read on get wideWindow, for distant clients.
+	wideWindow     = 256 << 10
+	maxWideStreams = 8
+	refundAt       = 32 << 10
+)
+
+// arrived refunds the connection's window, in batches.
+func (c *http2Conn) arrived(n int) {
+	if c.unrefunded += n; c.unrefunded >= connWindow/4 {
+		c.framer.WriteWindowUpdate(0, uint32(c.unrefunded))
+		c.unrefunded = 0
+	}
+}
+
+// consumed refunds the stream's window, in batches.
+func (s *stream) consumed(n int) {
+	c := s.conn
+	if s.unrefunded += n; s.unrefunded < refundAt || s.bodyEnded {
+		return
+	}
+	if !s.wide && c.wideStreams < maxWideStreams {
+		s.wide = true
+		c.wideStreams++
+		s.unrefunded += wideWindow - initialWindow
+	}
+	c.framer.WriteWindowUpdate(s.id, uint32(s.unrefunded))
+	s.receiveWindow, s.unrefunded = s.receiveWindow+s.unrefunded, 0
+	c.credit.earn(creditPerFrame)
+}
+
+// releaseBody frees the memory and the wide window of a stream that gets no more data.
+func (s *stream) releaseBody() {
+	if s.body.drop(); s.wide {
+		s.wide = false
+		s.conn.wideStreams--
+	}
+}
+
+func (s *stream) Read(p []byte) (int, error) {
+	c := s.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.owesContinue && !s.headSent && !s.closed {
+		s.owesContinue = false
+		s.writeFields(http.StatusContinue, nil, false)
+	}
+	for !s.closed && !s.answered && !s.bodyEnded && s.body.size == 0 {
+		if !s.readDeadline.IsZero() && time.Until(s.readDeadline) <= 0 {
+			return 0, os.ErrDeadlineExceeded
+		}
+		c.waitUntil(&s.changed, s.readDeadline)
+	}
+	if s.closed || s.answered {
+		return 0, errStreamClosed
+	}
+	n := s.body.read(p)
+	s.consumed(n)
+	c.flush()
+	if s.bodyEnded && s.body.size == 0 {
+		s.releaseBody()
+		return n, io.EOF
+	}
+	return n, nil
+}
+
+func (s *stream) SetReadDeadline(t time.Time) error {
+	s.conn.locked(func() {
+		s.readDeadline = t
+		s.changed.Broadcast()
+	})
+	return nil
+}
+
+func (s *stream) Close() error { return nil }
+
+// queue holds bytes in pooled chunks. It takes less than two chunks more than its size, and none while it is empty.
+type queue struct {
+	chunks      []*[frameSize]byte
+	start, size int // start is an offset in the first chunk
+}
+
+var chunks = sync.Pool{New: func() any { return new([frameSize]byte) }}
+
+func (q *queue) write(p []byte) {
+	for len(p) > 0 {
+		end := q.start + q.size
+		if end == len(q.chunks)*frameSize {
+			q.chunks = append(q.chunks, chunks.Get().(*[frameSize]byte))
+		}
+		n := copy(q.chunks[end/frameSize][end%frameSize:], p)
+		p, q.size = p[n:], q.size+n
+	}
+}
+
+func (q *queue) read(p []byte) (total int) {
+	for total < len(p) && q.size > 0 {
+		n := copy(p[total:], q.chunks[0][q.start:min(q.start+q.size, frameSize)])
+		total, q.start, q.size = total+n, q.start+n, q.size-n
+		if q.start == frameSize || q.size == 0 {
+			chunks.Put(q.chunks[0])
+			q.chunks, q.start = slices.Delete(q.chunks, 0, 1), 0
+		}
+	}
+	return total
+}
+
+// drop empties the queue, and returns its former size.
+func (q *queue) drop() int {
+	for _, chunk := range q.chunks {
+		chunks.Put(chunk)
+	}
+	size := q.size
+	*q = queue{}
+	return size
+}
