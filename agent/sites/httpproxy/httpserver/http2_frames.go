@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/http2"
 )
 
@@ -29,6 +30,10 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 	if c.closed {
 		return http2.ConnectionError(http2.ErrCodeNo)
 	}
+	malformed, onlyStream := errors.AsType[http2.StreamError](err)
+	if err != nil && !onlyStream {
+		return err
+	}
 	id, opens := head.StreamID, false
 	switch head.Type {
 	case http2.FrameHeaders:
@@ -45,10 +50,6 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 		}
 	}
 	if err != nil {
-		malformed, ok := errors.AsType[http2.StreamError](err)
-		if !ok {
-			return err
-		}
 		if head.Type == http2.FrameHeaders && malformed.Cause == nil {
 			return errProtocol // the block was not decoded, so the compression's state is lost
 		}
@@ -276,8 +277,16 @@ func (s *stream) parseRequest(f *http2.MetaHeadersFrame) bool {
 	if !s.bodyEnded {
 		r.ContentLength, s.owesContinue = s.expected, expectsContinue(h)
 	}
+	scheme := f.PseudoValue("scheme")
+	if r.Method == "" || r.Host == "" || !httpguts.ValidHostHeader(r.Host) || f.PseudoValue("protocol") != "" {
+		return false
+	}
+	if r.Method == http.MethodConnect {
+		wellFormed := scheme == "" && r.RequestURI == "" && f.PseudoValue("authority") != ""
+		r.URL, r.RequestURI = &url.URL{Host: r.Host}, r.Host
+		return wellFormed
+	}
 	var err error
 	r.URL, err = url.ParseRequestURI(r.RequestURI)
-	scheme := f.PseudoValue("scheme")
-	return err == nil && r.URL.Scheme == "" && r.Method != "" && r.Host != "" && (scheme == "https" || scheme == "http") && f.PseudoValue("protocol") == ""
+	return err == nil && r.URL.Scheme == "" && (scheme == "https" || scheme == "http")
 }

@@ -39,6 +39,10 @@ func open(f *http2.Framer, id uint32, path string, last bool, pairs ...string) {
 		BlockFragment: block(append([]string{":method", "POST", ":scheme", "http", ":authority", "a", ":path", path}, pairs...)...)})
 }
 
+func lastHeaders(f *http2.Framer, pairs ...string) {
+	f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, EndHeaders: true, EndStream: true, BlockFragment: block(pairs...)})
+}
+
 func withHeaders(pairs ...string) func(*http2.Framer) {
 	return func(f *http2.Framer) { open(f, 1, "/", true, pairs...) }
 }
@@ -85,6 +89,11 @@ var http2Cases = []struct {
 	{"transfer-encoding", malformed, withHeaders("transfer-encoding", "chunked")},
 	{"length without a body", malformed, withHeaders("content-length", "1")},
 	{"another host", malformed, withHeaders("host", "b")},
+	{"user in the authority", malformed, func(f *http2.Framer) {
+		lastHeaders(f, ":method", "GET", ":scheme", "http", ":authority", "u@a", ":path", "/")
+	}},
+	{"CONNECT reaches the handler", "200, end", func(f *http2.Framer) { lastHeaders(f, ":method", "CONNECT", ":authority", "a:443") }},
+	{"CONNECT with a path", malformed, func(f *http2.Framer) { lastHeaders(f, ":method", "CONNECT", ":authority", "a:443", ":path", "/") }},
 	{"two paths", malformed, withHeaders(":path", "/")},
 	{"headers that expand", "431", withHeaders(slices.Repeat([]string{"a", strings.Repeat("b", 3000)}, 1000)...)},
 	{"absolute path", malformed, func(f *http2.Framer) { open(f, 1, "http://b/", true) }},
@@ -102,7 +111,7 @@ var http2Cases = []struct {
 	{"padding and trailers", "200, away NO_ERROR, 1 bytes", func(f *http2.Framer) {
 		open(f, 1, "/", false)
 		f.WriteDataPadded(1, false, []byte("x"), make([]byte, 9))
-		f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, EndHeaders: true, EndStream: true, BlockFragment: block("a", "b")})
+		lastHeaders(f, "a", "b")
 	}},
 	{"long body", malformed, func(f *http2.Framer) {
 		open(f, 1, "/", false, "content-length", "1")
@@ -133,7 +142,7 @@ var http2Cases = []struct {
 	{"frames cross the server's reset", malformed, func(f *http2.Framer) {
 		open(f, 1, "/", false, "host", "b")
 		f.WriteData(1, false, []byte("x"))
-		f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, EndHeaders: true, EndStream: true, BlockFragment: block("a", "b")})
+		lastHeaders(f, "a", "b")
 	}},
 	{"headers after the end", "reset STREAM_CLOSED", func(f *http2.Framer) {
 		open(f, 1, "/wait", true)
