@@ -199,7 +199,8 @@ var differences = []difference{
 	}},
 	{"6.2: too much padding in HEADERS closes the connection; the library resets the stream", true, func(s *step) bool {
 		failure, ok := errors.AsType[http2.StreamError](s.err)
-		return ok && failure.Cause == nil && s.head.Type == http2.FrameHeaders && away(s.ours, http2.ErrCodeProtocol) && s.malformed(s.library)
+		return ok && failure.Cause == nil && s.head.Type == http2.FrameHeaders &&
+			away(s.ours, http2.ErrCodeProtocol) && s.malformed(s.library)
 	}},
 	{"6.5: settings may repeat, and a needless acknowledgement is no error; the library closes", true, func(s *step) bool {
 		f, ok := s.frame.(*http2.SettingsFrame)
@@ -246,14 +247,15 @@ var differences = []difference{
 		return s.opens() && s.openStreams() >= maxInflated && s.reset(s.ours, http2.ErrCodeRefusedStream) && s.headSize() > inflatedBy ||
 			s.head.Type == http2.FrameSettings && s.settings > maxDebt/2 && away(s.ours, http2.ErrCodeEnhanceYourCalm)
 	}},
-	{"10.5.1: a head that is too large gets 431; the library adds a text, and first checks the part that it has kept", true, func(s *step) bool {
+	{"10.5.1: a large head gets 431; the library adds a text, and first checks the part that it has kept", true, func(s *step) bool {
 		f, ok := s.frame.(*http2.MetaHeadersFrame)
 		return ok && f != nil && f.Truncated && s.ours.has(fmt.Sprint("status ", f.StreamID, " 431")) && !s.library.has("request")
 	}},
-	{"8.2.1: neither server refuses spaces around a value; Holt trims them as for HTTP/1.1, and the library does not", true, func(s *step) bool {
+	{"8.2.1: neither server refuses spaces around a value; Holt trims them, and the library does not", true, func(s *step) bool {
 		return s.opens() && s.hasField(func(f hpack.HeaderField) bool {
 			parsed := slices.Contains([]string{"host", "te", "content-length"}, f.Name)
-			return strings.Trim(f.Value, " \t") != f.Value && (parsed || slices.Equal(s.ours.without("request"), s.library.without("request")))
+			return strings.Trim(f.Value, " \t") != f.Value &&
+				(parsed || slices.Equal(s.ours.without("request"), s.library.without("request")))
 		})
 	}},
 }

@@ -271,7 +271,8 @@ func compare(t *testing.T, frames []byte, seen map[string]bool) {
 				synctest.Wait()
 			}
 			s.ours, s.library = ours.take(), library.take()
-			fmt.Fprintf(&history, "%v %.300s %v\n\tHolt:    %.600s\n\tlibrary: %.600s\n", s.head, fmt.Sprint(s.fields()), s.err, s.ours, s.library)
+			fmt.Fprintf(&history, "%v %.300s %v\n\tHolt:    %.600s\n\tlibrary: %.600s\n",
+				s.head, fmt.Sprint(s.fields()), s.err, s.ours, s.library)
 			d, allowed := s.explain()
 			if !allowed {
 				t.Fatalf("the servers differ at the last frame:\n%s", &history)

@@ -57,7 +57,8 @@ func (c *randomClient) request() {
 		{":method", mostly(c, pick(c, "POST", "GET"), "HEAD", "OPTIONS", "CONNECT", "", "a b")},
 		{":scheme", mostly(c, "https", "http", "ftp", "")},
 		{":authority", mostly(c, "a", "A:443", "[::1]", "user@a", "a/b", "")},
-		{":path", mostly(c, pick(c, "/", "/", "/a%2fb?c", "/wait", "/large", "/slow"), "*", "", "a", "//a", "/%zz", "/a b", "http://b/", "/#")},
+		{":path", mostly(c, pick(c, "/", "/", "/a%2fb?c", "/wait", "/large", "/slow"),
+			"*", "", "a", "//a", "/%zz", "/a b", "http://b/", "/#")},
 	}
 	fields = mostly(c, fields, fields[1:], fields[:3], [][]string{{":method", "CONNECT"}, fields[2]})
 	c.Shuffle(len(fields), func(i, j int) { fields[i], fields[j] = fields[j], fields[i] })
@@ -73,7 +74,8 @@ func (c *randomClient) field() []string {
 			{"expect", "100-continue"}, {"trailer", "x-a"}, {"x-b", strings.Repeat("b", 300)}}...),
 		[][]string{{"content-length", pick(c, "0", "1", "5", "16384", "-1", "+1", "x", "")}, {"content-length", "5"}, {"te", "trailers"},
 			{"content-length", "1", "content-length", pick(c, "1", "5")}, {"host", pick(c, "a", "A", "b", "")}, {"host", "a", "host", "a"},
-			{pick(c, "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade", "te"), pick(c, "chunked", "", "Trailers")},
+			{pick(c, "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade", "te"),
+				pick(c, "chunked", "", "Trailers")},
 			{pick(c, "X-A", "a b", "", ":path", ":status", ":protocol", ":a"), "/"}, {"x-a", pick(c, " a", "a\t", "a\r\nb: c", "\x00")},
 			slices.Repeat([]string{"x-c", strings.Repeat("c", 3000)}, pick(c, 20, 30))}...)
 }
