@@ -23,6 +23,7 @@ GO_TEST = go test -vet=off -ldflags='-s -w' -p $$((2 * $$(nproc))) $(TESTFLAGS)
 without = echo 'make: lint leaves out $(1); on Debian, install $(2)' >&2; $(if $(COMPLETE),exit 1,true)
 test: COMPLETE := yes
 test: TEST_PACKAGES += shellcheck
+test unit: TEST_PACKAGES += nghttp2-client
 
 check: lint ## lint and the quick tests; needs no root, installs nothing
 	$(GO_TEST) -short $(UNITS) $(E2E_UNITS)
@@ -66,6 +67,12 @@ unit: shim test-packages ## the tests of all packages, under the race detector; 
 	$(GO_TEST) -run $(WITHOUT_RACE)
 	$(GO_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image
 	go -C packaging/tools test .
+
+# The test runs in a network namespace, so that the browser reaches nothing but loopback.
+chromium: ## Chromium as a slow client of HTTP/2; needs root
+	$(call install,chromium iproute2)
+	$(GO_TEST) -count=1 -exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' sh" ./agent/sites/httpproxy \
+		-run '^TestSlowClientOfChromium$$' -chromium chromium
 
 # go fuzzes one test at a time.
 fuzz: shim ## each fuzz test for FUZZTIME=20s
