@@ -8,8 +8,8 @@ TESTFLAGS   ?=
 # libcontainer does not compile without cgo, and everything else is built without it: each is read as it is built.
 PURE = $$(go list ./... | grep -vE '/agent/shim(/|$$)')
 UNITS = $$(go list ./... | grep -vE '/holt/e2e(/|$$)')
-# The packages below e2e whose tests need no cluster.
-E2E_UNITS := ./e2e/bench/... ./e2e/chaos/judge ./e2e/formats ./e2e/torture/...
+# The packages of e2e that have tests without a cluster. Their other tests skip under -short.
+E2E_UNITS := ./e2e ./e2e/bench/... ./e2e/chaos/judge ./e2e/formats ./e2e/torture/...
 
 # Files that end with .sh or begin with the #! of a shell. find works in a source archive too, which git does not.
 SCRIPTS = $$(find . \( -path ./bin -o -name .git -o -name .vagrant \) -prune -o -type f \( -name '*.sh' -o ! -name '*.*' \) \
