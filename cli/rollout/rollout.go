@@ -182,7 +182,8 @@ func (r *rollout) nextServer(ctx context.Context, pending map[string]bool) (*mem
 func (r *rollout) restart(ctx context.Context, m *member) error {
 	b, from := r.Binaries[m.Arch], m.Version
 	if err := r.retry(ctx, patience, func() error {
-		return r.do(ctx, client.Request{Method: http.MethodPost, Path: m.path(), Query: fmt.Sprintf("%s&timeout=%s", b.query(), r.Timeout)}, nil)
+		query := fmt.Sprintf("%s&timeout=%s", b.query(), r.Timeout)
+		return r.do(ctx, client.Request{Method: http.MethodPost, Path: m.path(), Query: query}, nil)
 	}); err != nil {
 		return fmt.Errorf("%s: %w", m, err)
 	}

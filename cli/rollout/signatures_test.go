@@ -36,7 +36,8 @@ func TestSignaturesAreCheckedBeforeTheFirstUpload(t *testing.T) {
 			var out strings.Builder
 			err := Run(t.Context(), c, o, &out)
 			fmt.Fprint(&out, err)
-			if (err == nil) != test.upgrades || strings.Contains(out.String(), "uploading") != test.upgrades || !strings.Contains(out.String(), test.says) {
+			uploaded := strings.Contains(out.String(), "uploading")
+			if (err == nil) != test.upgrades || uploaded != test.upgrades || !strings.Contains(out.String(), test.says) {
 				t.Errorf("want %q in:\n%s", test.says, &out)
 			}
 		})

@@ -65,7 +65,7 @@ func (r Required) Verifying(binary io.Reader, size int64, signature string) (io.
 		var cause string
 		switch {
 		case signature == "":
-			cause = "it has no signature: " + signAdvice + "; holt upgrade of v0.2.0 sends no signature"
+			cause = "it has no signature: " + signAdvice + "; use the command of a holt newer than v0.2.0"
 		case malformed != nil:
 			cause = "its signature is malformed: " + signAdvice
 		case at < 0:

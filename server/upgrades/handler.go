@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -93,8 +94,10 @@ func Handler(cfg Config) http.Handler {
 			return
 		}
 		if r.Method != http.MethodGet { // also without an audit log
+			query := r.URL.Query()
+			query.Del("signature") // it is long, and the sum names the binary
 			cfg.Log.Info("a step of an upgrade is requested", "user", auth.FromCertificate(r.TLS.VerifiedChains[0][0]).Name,
-				"method", r.Method, "url", r.URL.RequestURI())
+				"method", r.Method, "url", (&url.URL{Path: r.URL.Path, RawQuery: query.Encode()}).String())
 		}
 		mux.ServeHTTP(w, r)
 	})

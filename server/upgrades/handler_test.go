@@ -66,7 +66,8 @@ func TestEveryServerMustTellItsKeys(t *testing.T) {
 		for _, method := range []string{http.MethodPut, http.MethodPost} {
 			w, r := httptest.NewRecorder(), httptest.NewRequest(method, "/", nil)
 			r.Header.Set(upgrade.RequiredHeader, "{}")
-			_, ok := requireKeys(w, r, with.Client().Transport, []consensus.Member{{Name: "a", Address: withKeys}, {Name: "b", Address: other}})
+			servers := []consensus.Member{{Name: "a", Address: withKeys}, {Name: "b", Address: other}}
+			_, ok := requireKeys(w, r, with.Client().Transport, servers)
 			if ok != (refusal == "") || !strings.Contains(w.Body.String(), refusal) {
 				t.Errorf("%s: got %t and %s, want %q", method, ok, w.Body, refusal)
 			}
