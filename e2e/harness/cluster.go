@@ -44,8 +44,8 @@ type Size struct {
 	Combined bool
 	// LoadBalancers gives Services of that type addresses of their own.
 	LoadBalancers bool
-	// AgentFlags are as in localcluster.Options.
-	AgentFlags map[string]string
+	// AgentFlags and ServerFlags are as in localcluster.Options.
+	AgentFlags, ServerFlags map[string]string
 	// IPFamily is IPv4 by default.
 	IPFamily localcluster.IPFamily
 }
@@ -55,7 +55,7 @@ func Up(ctx context.Context, p Programs, name string, size Size, log *slog.Logge
 	s, err := localcluster.Up(ctx, localcluster.Options{
 		Name: name, Servers: size.Servers, Agents: size.Agents, Binary: p.Holt, Images: p.Images, Log: log,
 		ServerAgents: size.Combined, VirtualIP: size.Combined, IPFamily: size.IPFamily, LoadBalancers: size.LoadBalancers,
-		AgentFlags: size.AgentFlags, Offline: true,
+		AgentFlags: size.AgentFlags, ServerFlags: size.ServerFlags, Offline: true,
 	})
 	if err != nil {
 		return nil, err

@@ -52,6 +52,8 @@ type Options struct {
 	VirtualIP bool
 	// AgentFlags are further flags of the hosts that are only agents, by their names without dashes.
 	AgentFlags map[string]string
+	// ServerFlags are further flags of all servers, in the same form.
+	ServerFlags map[string]string
 	// LoadBalancers gives the Services of that type a range in the hosts' network.
 	LoadBalancers bool
 	// Offline keeps the packets and DNS queries of hosts and pods on this machine.

@@ -122,12 +122,9 @@ func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 		for _, flag := range slices.Sorted(maps.Keys(settings)) {
 			args = append(args, "--"+flag, settings[flag])
 		}
-		for _, flag := range slices.Sorted(maps.Keys(o.AgentFlags)) {
-			args = append(args, "--"+flag+"="+o.AgentFlags[flag])
-		}
-		return args
+		return withFlags(args, o.AgentFlags)
 	}
-	args := []string{"server", "--name", h.Name, "--data-dir", host.data, "--bind", h.Address.String()}
+	args := withFlags([]string{"server", "--name", h.Name, "--data-dir", host.data, "--bind", h.Address.String()}, o.ServerFlags)
 	if o.VirtualIP {
 		args = append(args, "--virtual-ip", r.IPFamily.primary(hostAddress(r.Subnet, RoleServer, 0)).String())
 	}
@@ -142,6 +139,13 @@ func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 			"--service-cidr", r.IPFamily.flag("10.43.0.0/16", "fd00:43::/112"))
 	}
 	return append(args, "--join", r.serverURLs()[0], "--token-file", filepath.Join(dir, serverTokenFile))
+}
+
+func withFlags(args []string, flags map[string]string) []string {
+	for _, flag := range slices.Sorted(maps.Keys(flags)) {
+		args = append(args, "--"+flag+"="+flags[flag])
+	}
+	return args
 }
 
 // agentSettings returns the flags that keep a host's agent apart from the other agents on the machine.
