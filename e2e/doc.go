@@ -4,6 +4,7 @@
 //	testdata/shared/*.txtar   scripts that need a cluster and leave it whole; all share one, each in its own namespace
 //	testdata/own/*.txtar      scripts that take hosts away; each has a cluster of its own
 //	testdata/released/*.txt   the routes, resources and metrics that must stay
+//	threats*_test.go          one subtest for each row of the threat model in SECURITY.md
 //	*_test.go                 tests that need load, concurrency, or another client than kubectl
 //
 // A script is text for rogpeppe/go-internal/testscript, with the further commands below. An exclamation mark before
