@@ -33,6 +33,8 @@ var threats = []threat{
 	{attacker: "control of an OIDC issuer", check: (*threatCluster).controlOfAnIssuer},
 	{attacker: "root on a node", check: (*threatCluster).rootOnANode},
 	{attacker: "an agent's join token", check: (*threatCluster).joinTokenOfAnAgent},
+	{attacker: "admin.kubeconfig, if all machines have a key for upgrades", check: (*threatCluster).unsignedBinary,
+		proofs: []string{"TestUpgradeCommand"}},
 	{attacker: "a backup or a Raft log", check: (*threatCluster).backupOrLog, proofs: []string{"testdata/own/keys.txtar"}},
 }
 
