@@ -21,9 +21,11 @@ import (
 )
 
 const (
-	// apiName is in --tls-san, and allowedExternalIP in agent-1's --allowed-external-ips.
-	apiName, allowedExternalIP = "api.example.com", "203.0.113.7"
-	noIssuers                  = "apiVersion: apiserver.config.k8s.io/v1\nkind: AuthenticationConfiguration\n"
+	// apiName and apiAddress are in --tls-san.
+	apiName, apiAddress = "api.example.com", "192.0.2.9"
+	// allowedExternalIP is in agent-1's --allowed-external-ips.
+	allowedExternalIP = "203.0.113.7"
+	noIssuers         = "apiVersion: apiserver.config.k8s.io/v1\nkind: AuthenticationConfiguration\n"
 )
 
 // threatCluster has two servers with agents, a plain agent, and the objects of testdata/threats.yaml.
@@ -42,7 +44,7 @@ func newThreatCluster(t *testing.T) *threatCluster {
 	c := &threatCluster{authentication: filepath.Join(t.TempDir(), "authentication.yaml")}
 	testkit.Must(t, os.WriteFile(c.authentication, []byte(noIssuers), 0o600))
 	c.Cluster = ownCluster(t, harness.Size{Servers: 2, Agents: 1, Combined: true,
-		ServerFlags: map[string]string{"tls-san": apiName, "authentication-config": c.authentication},
+		ServerFlags: map[string]string{"tls-san": apiName + "," + apiAddress, "authentication-config": c.authentication},
 		AgentFlags:  map[string]string{"allowed-external-ips": allowedExternalIP + "/32"}})
 	c.server, c.agent = c.Servers()[0], c.Agents()[0]
 	c.api, c.agentPort = harness.URL(c.server), "https://"+net.JoinHostPort(c.agent.Address, "10250")

@@ -78,8 +78,20 @@ func (c *threatCluster) joinTokenOfAnAgent(t *testing.T) {
 	request, _ := c.joinRequest(t, agentToken, pki.RoleServer, "promoted", c.outside)
 	anonymous.want(t, request, http.StatusForbidden, "role")
 	virtualIP := onLink(c.outside, func(byte) byte { return 10 }).Addr().String()
-	request, _ = c.joinRequest(t, agentToken, pki.RoleAgent, "virtual", virtualIP)
-	anonymous.want(t, request, http.StatusBadRequest, "is the virtual IP")
+	for _, wish := range []struct{ name, address, refusal string }{
+		{"wisher", virtualIP, "is the virtual IP"},
+		{"wisher", apiAddress, "--tls-san"},
+		{"wisher", c.server.Address, "is a server's address"},
+		{"wisher", c.agent.Address, "is the address of the node agent-1"},
+		{c.server.Name, c.outside, "--name"},
+		{c.agent.Name, c.outside, "--name"},
+	} {
+		request, _ := c.joinRequest(t, agentToken, pki.RoleAgent, wish.name, wish.address)
+		if code, answer, err := anonymous.try(t.Context(), request); code/100 != 4 || !strings.Contains(answer, wish.refusal) {
+			t.Errorf("%+v: got %d %.200s, %v", wish, code, answer, err)
+		}
+	}
+	c.joinAsAgent(t, "wisher")
 
 	named, _ := c.joinAsAgent(t, apiName)
 	for _, test := range []struct {
@@ -133,8 +145,8 @@ func (c *threatCluster) poseAsAServerToClients(t *testing.T, id pki.Identity) {
 	refused(t, []string{"token", "list", "--kubeconfig", kubeconfig}, "no server")
 	agentToken, err := pki.ParseToken(token(t, c.Cluster, pki.RoleAgent))
 	testkit.Must(t, err)
-	if _, _, err := join.Join(within(t, bound), []string{impostor.URL}, agentToken, "deceived", c.outside); err == nil ||
-		!strings.Contains(err.Error(), "no server") {
+	applicant := join.Applicant{Token: agentToken, Name: "deceived", Address: c.outside}
+	if _, _, err := join.Join(within(t, bound), []string{impostor.URL}, applicant); err == nil || !strings.Contains(err.Error(), "no server") {
 		t.Errorf("a joining machine: got %v", err)
 	}
 	if asked.Load() {
