@@ -55,6 +55,8 @@ type Enforcer struct {
 	wake  chan struct{}
 	ready chan struct{}
 
+	changed chan struct{}
+
 	isolated *isolatedLinks // nil unless New has read a table
 
 	queueMu sync.Mutex
@@ -81,6 +83,7 @@ func New(cfg Config, log *slog.Logger) (*Enforcer, error) {
 	}
 	e := &Enforcer{cfg: cfg, log: log, wake: make(chan struct{}, 1), ready: make(chan struct{}), model: newModel(cfg.PodCIDRs),
 		destinations: map[destination][]netip.AddrPort{}}
+	e.changed = make(chan struct{}, 1)
 	e.model.setEndpoint(key{source: fromDNS}, dnsEndpoint(cfg.DNS))
 	var exists bool
 	if err := cfg.Enter(func() (err error) { exists, err = tableExists(&nftables.Conn{}); return err }); err != nil {
@@ -117,6 +120,16 @@ func (e *Enforcer) Permits(client netip.Addr, protocol uint8, backend netip.Addr
 // PermitsSite reports whether this node may send requests of Ingresses and Gateways to the backend.
 func (e *Enforcer) PermitsSite(backend netip.AddrPort) bool {
 	return e.permits(e.cfg.NodeIPs.For(backend.Addr()), unix.IPPROTO_TCP, backend, true)
+}
+
+// Changed gets a value whenever the answers of PermitsSite may have changed. It is for one receiver.
+func (e *Enforcer) Changed() <-chan struct{} { return e.changed }
+
+func (e *Enforcer) noteChange() {
+	select {
+	case e.changed <- struct{}{}:
+	default:
+	}
 }
 
 func (e *Enforcer) permits(client netip.Addr, protocol uint8, backend netip.AddrPort, site bool) bool {
@@ -161,6 +174,7 @@ func (e *Enforcer) Run(ctx context.Context) {
 
 // Sync applies the queued changes now.
 func (e *Enforcer) Sync() error {
+	defer e.noteChange()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.queueMu.Lock()
