@@ -22,7 +22,7 @@ var agentSiblings = map[string][]string{
 	"agent/announcer": {"agent/servicefeed"},                         // the Services and EndpointSlices, which the node watches once
 	"agent/dns":       {"agent/servicefeed"},                         // as announcer
 	"agent/proxy":     {"agent/servicefeed"},                         // as announcer
-	"agent/sites":     {"agent/servicefeed"},                         // as announcer
+	"agent/sites":     {"agent/servicefeed", "agent/shim"},           // as announcer; the package cgroup limits its process
 	"agent/eviction":  {"agent/pods"},                                // what pods request, and how it is told why one ends
 	"agent/pods":      {"agent/shim", "agent/image", "agent/volume"}, // what to run, what is in the image, where it is mounted
 	"agent/shutdown":  {"agent/pods"},                                // as eviction

@@ -1,0 +1,107 @@
+package siteprocess
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// sentState is what one child has got. The zero value is that of a new child.
+type sentState struct {
+	state     State
+	tables    tableEncoder
+	endpoints map[routing.EndpointsKey][]netip.AddrPort
+	listeners map[uint16]*listener
+}
+
+// changes bring a child to a version of the Supervisor.
+type changes struct {
+	version   uint64
+	update    update
+	listeners map[uint16]int // copies of the new listeners
+}
+
+func (c *changes) closeListeners() {
+	for _, fd := range c.listeners {
+		closeFD(fd)
+	}
+}
+
+func (u *update) empty() bool { return u.Table == nil && len(u.Endpoints)+len(u.ClosedPorts) == 0 }
+
+// advance returns the changes since its last call. After an error the child must be replaced.
+func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
+	s.mu.Lock()
+	state, stale := s.state, map[routing.EndpointsKey][]netip.AddrPort{}
+	if sent.endpoints == nil {
+		sent.endpoints, stale = map[routing.EndpointsKey][]netip.AddrPort{}, maps.Clone(s.endpoints)
+	}
+	for key := range s.stale {
+		stale[key] = s.endpoints[key]
+	}
+	clear(s.stale)
+	c.version, err = s.version, sent.advanceListeners(s.listeners, &c)
+	s.mu.Unlock()
+
+	u := &c.update
+	u.Endpoints = sent.advanceEndpoints(stale, s.cfg.Permits)
+	if err == nil && state.Table != sent.state.Table {
+		u.Settings, u.Challenges = state.Settings, state.Challenges
+		u.Users = changed(sent.state.Users, state.Users, bytes.Equal)
+		u.Certificates = changed(sent.state.Certificates, state.Certificates, func(a, b KeyPair) bool {
+			return bytes.Equal(a.Certificate, b.Certificate) && bytes.Equal(a.Key, b.Key)
+		})
+		u.Table, err = sent.tables.encode(state.Table)
+		sent.state = state
+	}
+	return c, err
+}
+
+func (sent *sentState) advanceListeners(now map[uint16]*listener, c *changes) (errs error) {
+	c.listeners = map[uint16]int{}
+	for port, l := range changed(sent.listeners, now, func(a, b *listener) bool { return a == b }) {
+		if sent.listeners[port] != nil {
+			c.update.ClosedPorts = append(c.update.ClosedPorts, port)
+		}
+		if l != nil {
+			fd, err := copyFD(l.fd)
+			c.listeners[port], errs = fd, errors.Join(errs, err)
+		}
+	}
+	sent.listeners = maps.Clone(now)
+	return errs
+}
+
+// advanceEndpoints turns the stale entries into the permitted endpoints that have changed.
+func (sent *sentState) advanceEndpoints(stale map[routing.EndpointsKey][]netip.AddrPort,
+	permits func(netip.AddrPort) bool) map[routing.EndpointsKey][]netip.AddrPort {
+	for key, all := range stale {
+		addrs := slices.DeleteFunc(slices.Clone(all), func(addr netip.AddrPort) bool { return !permits(addr) })
+		if slices.Equal(addrs, sent.endpoints[key]) {
+			delete(stale, key)
+		} else if stale[key], sent.endpoints[key] = addrs, addrs; len(addrs) == 0 {
+			delete(sent.endpoints, key)
+		}
+	}
+	return stale
+}
+
+// changed returns the entries that are new or differ, and the zero value for each removed key.
+func changed[K comparable, V any](old, now map[K]V, equal func(a, b V) bool) map[K]V {
+	out := map[K]V{}
+	for key, value := range now {
+		if before, ok := old[key]; !ok || !equal(before, value) {
+			out[key] = value
+		}
+	}
+	for key := range old {
+		if _, ok := now[key]; !ok {
+			out[key] = *new(V)
+		}
+	}
+	return out
+}

@@ -1,0 +1,135 @@
+package siteprocess
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// The child spreads its dials over lanes by their address, so a host that does not answer delays few other hosts.
+	dialLanes, dialsPerLane = 64, 64
+	maxDialTime             = time.Minute
+	// maxDialText bounds each argument of a dial. A host name has at most 253 bytes.
+	maxDialText = 512
+)
+
+// dialed is the agent's answer. fd is noFD after an error.
+type dialed struct {
+	result dialResult
+	fd     int
+}
+
+// dialer dials for the child, in the agent.
+type dialer struct {
+	dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	results chan<- dialed
+	open    atomic.Int32
+	running sync.WaitGroup
+}
+
+// start reports whether the child keeps to its limit.
+func (d *dialer) start(ctx context.Context, r dialRequest) bool {
+	// A dial may still count here when the child has its answer.
+	if d.open.Add(1) > 2*dialLanes*dialsPerLane {
+		return false
+	}
+	d.running.Go(func() {
+		defer d.open.Add(-1)
+		limited, cancel := context.WithTimeout(ctx, min(r.Timeout, maxDialTime))
+		defer cancel()
+		answer := dialed{dialResult{ID: r.ID}, noFD}
+		conn, err := d.dial(limited, r.Network, r.Address)
+		if err == nil {
+			answer.fd, err = detach(conn)
+		}
+		if err != nil {
+			answer.result.Error = err.Error()
+		}
+		select {
+		case d.results <- answer:
+		case <-ctx.Done():
+			closeFD(answer.fd)
+		}
+	})
+	return true
+}
+
+// remoteDialer asks the agent to dial, in the child.
+type remoteDialer struct {
+	send  func(report) error
+	lanes [dialLanes]chan struct{}
+
+	mu      sync.Mutex
+	lastID  uint64
+	pending map[uint64]func(net.Conn, error)
+}
+
+func newRemoteDialer(send func(report) error) *remoteDialer {
+	d := &remoteDialer{send: send, pending: map[uint64]func(net.Conn, error){}}
+	for i := range d.lanes {
+		d.lanes[i] = make(chan struct{}, dialsPerLane)
+	}
+	return d
+}
+
+func (d *remoteDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if max(len(network), len(address)) > maxDialText {
+		return nil, errors.New("the host's name is too long")
+	}
+	lane := d.lanes[crc32.ChecksumIEEE([]byte(address))%dialLanes]
+	select {
+	case lane <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	type answer struct {
+		conn net.Conn
+		err  error
+	}
+	answered := make(chan answer)
+	r := dialRequest{Network: network, Address: address, Timeout: maxDialTime}
+	if deadline, ok := ctx.Deadline(); ok {
+		r.Timeout = time.Until(deadline)
+	}
+	d.mu.Lock()
+	d.lastID++
+	r.ID, d.pending[d.lastID] = d.lastID, func(conn net.Conn, err error) {
+		<-lane
+		select {
+		case answered <- answer{conn, err}:
+		case <-ctx.Done():
+			if conn != nil {
+				_ = conn.Close() // it was never used
+			}
+		}
+	}
+	d.mu.Unlock()
+	if err := d.send(report{Dial: &r}); err != nil {
+		return nil, err // the agent is gone
+	}
+	select {
+	case a := <-answered:
+		return a.conn, a.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// finish takes the agent's answer.
+func (d *remoteDialer) finish(r dialResult, socket *os.File) {
+	d.mu.Lock()
+	deliver := d.pending[r.ID]
+	delete(d.pending, r.ID)
+	d.mu.Unlock()
+	if r.Error != "" {
+		deliver(nil, errors.New(r.Error))
+	} else {
+		deliver(connOf(socket))
+	}
+}

@@ -1,0 +1,137 @@
+package siteprocess
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/holt-project/holt/agent/shim/cgroup"
+)
+
+// Files are the child's ends of its connections to the agent.
+type Files struct{ Control, AccessLog, Log *os.File }
+
+// Close closes all three.
+func (f Files) Close() error {
+	return errors.Join(f.Control.Close(), f.AccessLog.Close(), f.Log.Close())
+}
+
+// Launch starts a child. It takes the files over, also if it fails.
+type Launch func(Files) (Child, error)
+
+// Child is a started child.
+type Child struct {
+	PID int
+	// Kill may be called at any time.
+	Kill func()
+	// Wait is called once. Its error says why the child has ended.
+	Wait func() error
+}
+
+// sitesShares puts sites before the pods beside them, where the packaged unit puts the agent. It is 50 times the default.
+const sitesShares = 50 << 10
+
+// passedVariables are all that the child gets of the agent's environment.
+var passedVariables = []string{"TZ", "ZONEINFO", "SSL_CERT_FILE", "SSL_CERT_DIR", "GOGC", "GOMAXPROCS", "GODEBUG", "GOTRACEBACK"}
+
+// Launcher starts children from this process's binary, also if the file has been replaced.
+type Launcher struct {
+	// Command has the arguments with which the binary calls Main, from the program's name on.
+	Command []string
+	Node    string
+	// Cgroup exists while a child does. A draining child shares it with the next one.
+	Cgroup      string
+	MemoryLimit int64
+	Log         *slog.Logger
+
+	mu       sync.Mutex
+	children int
+}
+
+// Launch has the type Launch.
+func (l *Launcher) Launch(files Files) (Child, error) {
+	defer files.Close()
+	group, err := cgroup.Open(l.Cgroup)
+	if err != nil {
+		return Child{}, err
+	}
+	cmd := l.command(files)
+	started, ended := make(chan error), make(chan error, 1)
+	go func() {
+		runtime.LockOSThread() // the child is killed when the thread ends that has started it
+		defer runtime.UnlockOSThread()
+		err := cmd.Start()
+		if started <- err; err == nil {
+			ended <- cmd.Wait()
+		}
+	}()
+	if err := <-started; err != nil {
+		return Child{}, err
+	}
+	l.join(group, cmd.Process.Pid) // the child has no table and no listener yet
+	killsBefore, _ := group.OOMKills()
+	return Child{PID: cmd.Process.Pid, Kill: func() { _ = cmd.Process.Kill() }, Wait: func() error {
+		defer l.leave(group)
+		err := <-ended
+		if kills, _ := group.OOMKills(); err != nil && kills > killsBefore { // an unread count only gives a vaguer reason
+			return fmt.Errorf("it ran out of memory, with a limit of %d MiB; see --sites-memory-limit", l.MemoryLimit>>20)
+		}
+		return err
+	}}, nil
+}
+
+func (l *Launcher) command(files Files) *exec.Cmd {
+	level := slog.LevelDebug
+	for level < slog.LevelError && !l.Log.Enabled(context.Background(), level) {
+		level++
+	}
+	// The rest of the limit is for the kernel's part of the sockets.
+	env := []string{fmt.Sprint("GOMEMLIMIT=", l.MemoryLimit/4*3)}
+	for _, name := range passedVariables {
+		if value, ok := os.LookupEnv(name); ok {
+			env = append(env, name+"="+value)
+		}
+	}
+	return &exec.Cmd{
+		Path: "/proc/self/exe", Args: append(slices.Clone(l.Command), l.Node, level.String()), Env: env,
+		Stdout: files.AccessLog, Stderr: files.Log, ExtraFiles: []*os.File{files.Control},
+		// In a session of its own the child gets no signals from the agent's terminal.
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Cloneflags: syscall.CLONE_NEWPID},
+	}
+}
+
+// join only warns, as a node without the memory controller still runs its pods.
+func (l *Launcher) join(group *cgroup.Group, pid int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.children++
+	err := errors.Join(
+		group.WithoutSwap(func() error { return group.SetMemoryLimit(uint64(l.MemoryLimit)) }),
+		group.SetShares(sitesShares), group.Add(pid),
+		// The agent is the last choice of the OOM killer. The child must not inherit that.
+		os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte("0"), 0))
+	if err != nil {
+		l.Log.Warn("a limit of the process of sites is not in effect; run holt check", "cgroup", l.Cgroup, "error", err)
+	}
+}
+
+func (l *Launcher) leave(group *cgroup.Group) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.children--; l.children > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if err := group.Remove(ctx); err != nil {
+		l.Log.Warn("the cgroup of sites could not be removed", "cgroup", l.Cgroup, "error", err)
+	}
+}

@@ -1,0 +1,123 @@
+package siteprocess
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// maxLogLine bounds a line of the child's log. The rest of a longer line counts as further lines.
+	maxLogLine = 16 << 10
+	// maxLogLines is how many lines of the child's log the agent logs in a second.
+	maxLogLines = 500
+	// maxAccessLine bounds the buffer of the access log. A longer line is written in pieces.
+	maxAccessLine = 512 << 10
+	// outputTimeout is how long the agent waits for a blocked log after the child has ended.
+	outputTimeout = time.Second
+)
+
+// output copies the child's logs. The child gets pipes, because the agent's own files may be a terminal or the journal.
+type output struct {
+	log       *slog.Logger
+	accessLog io.Writer
+	unwritten atomic.Uint64 // lines of the access log
+}
+
+// open returns the child's ends of both logs. wait returns when these are closed and copied.
+func (o *output) open() (files Files, wait func(), err error) {
+	access, accessEnd, err := os.Pipe()
+	if err != nil {
+		return Files{}, nil, err
+	}
+	log, logEnd, err := os.Pipe()
+	if err != nil {
+		return Files{}, nil, errors.Join(err, access.Close(), accessEnd.Close())
+	}
+	var copying sync.WaitGroup
+	copying.Go(func() { o.copyAccessLog(access) })
+	copying.Go(func() { o.copyLog(log) })
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer access.Close()
+		defer log.Close()
+		copying.Wait()
+	}()
+	return Files{AccessLog: accessEnd, Log: logEnd}, func() {
+		select {
+		case <-done:
+		case <-time.After(outputTimeout):
+		}
+	}, nil
+}
+
+// copyAccessLog writes whole lines, because the agent's log may go to the same file.
+func (o *output) copyAccessLog(from io.Reader) {
+	chunks := bufio.NewScanner(from)
+	chunks.Buffer(nil, maxAccessLine)
+	chunks.Split(func(data []byte, _ bool) (int, []byte, error) {
+		n := bytes.LastIndexByte(data, '\n') + 1
+		if n == 0 && len(data) < maxAccessLine {
+			return 0, nil, nil
+		}
+		if n == 0 {
+			n = len(data)
+		}
+		return n, data[:n], nil
+	})
+	for chunks.Scan() {
+		if n, err := o.accessLog.Write(chunks.Bytes()); err != nil {
+			o.unwritten.Add(uint64(bytes.Count(chunks.Bytes()[n:], []byte("\n"))))
+		}
+	}
+}
+
+func (o *output) copyLog(from io.Reader) {
+	lines, log := bufio.NewReaderSize(from, maxLogLine), o.log.With("process", "sites")
+	var since time.Time
+	for count := 0; ; count++ {
+		line, _, err := lines.ReadLine()
+		if err != nil {
+			return
+		}
+		if time.Since(since) > time.Second {
+			since, count = time.Now(), 0
+		}
+		if count < maxLogLines {
+			logLine(log, line)
+		} else if count == maxLogLines {
+			log.Warn("the process of sites logs too much; its lines are dropped for a second")
+		}
+	}
+}
+
+// logLine logs a record of the child. Other lines come from Go's runtime, as after a panic.
+func logLine(log *slog.Logger, line []byte) {
+	var record map[string]any
+	var level slog.Level
+	_ = json.Unmarshal(line, &record) // another line has no level
+	name, _ := record[slog.LevelKey].(string)
+	message, _ := record[slog.MessageKey].(string)
+	if level.UnmarshalText([]byte(name)) != nil {
+		log.Error("the process of sites wrote", "line", string(line))
+		return
+	}
+	var attrs []slog.Attr
+	for _, key := range slices.Sorted(maps.Keys(record)) {
+		if key != slog.LevelKey && key != slog.MessageKey && key != slog.TimeKey {
+			attrs = append(attrs, slog.Any(key, record[key]))
+		}
+	}
+	log.LogAttrs(context.Background(), level, message, attrs...)
+}

@@ -1,0 +1,250 @@
+package siteprocess
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	// The pause before the next child grows from the first to the second. A child that has lived for stableAfter resets it.
+	minPause, maxPause = 10 * time.Millisecond, 2 * time.Second
+	stableAfter        = 10 * time.Second
+	// brokenAfter is how many children in a row must end before they serve, until Broken says so.
+	brokenAfter = 3
+	// maxWaiting bounds the clients that wait for a child, as the kernel bounds those of a listener.
+	maxWaiting = 4096
+)
+
+// Config connects a Supervisor with the agent.
+type Config struct {
+	Launch Launch
+	// DialExternal is called for the child, with its arguments. See httpproxy.Config.
+	DialExternal func(ctx context.Context, network, address string) (net.Conn, error)
+	// Permits reports whether network policies let sites reach a backend. The child gets only such endpoints.
+	Permits func(backend netip.AddrPort) bool
+	// Changed is called when a child has begun to serve, or has ended. It must not block.
+	Changed func()
+	// Warn records an Event about the node.
+	Warn      func(reason, message string)
+	AccessLog io.Writer
+	Log       *slog.Logger
+}
+
+// State is a table and the Secrets that it refers to. Nothing in it may change after Set.
+type State struct {
+	Table        *routing.Table
+	Settings     httpproxy.Settings // without AccessLog; a format turns the log on
+	Certificates map[string]KeyPair
+	Users        map[string][]byte
+	Challenges   map[string][]byte // the data of the Secret of open ACME challenges
+}
+
+// KeyPair has the files of a TLS Secret.
+type KeyPair struct{ Certificate, Key []byte }
+
+// listener is a pointer, because a port and a descriptor's number can both be used again.
+type listener struct{ fd int }
+
+// Supervisor holds what the child must serve. Its setters return at once.
+type Supervisor struct {
+	cfg     Config
+	wake    chan struct{}
+	scrapes chan int // descriptors for the child
+	output  output
+
+	mu        sync.Mutex
+	state     State
+	endpoints map[routing.EndpointsKey][]netip.AddrPort
+	stale     map[routing.EndpointsKey]bool // the child may have other endpoints for these keys
+	listeners map[uint16]*listener
+	waiting   []int // clients, the oldest first; only Run's goroutine removes and closes them
+	full      bool  // a client was closed since waiting was last empty
+	stopped   bool
+
+	version, applied uint64 // count the changes
+	pid              int    // of the child that serves, or 0
+	failedStarts     int
+	lastError        error         // nil while a child serves, and before the first child has ended
+	progressed       chan struct{} // is closed and replaced when the fields above change
+}
+
+// New starts nothing yet.
+func New(cfg Config) *Supervisor {
+	return &Supervisor{cfg: cfg, wake: make(chan struct{}, 1), scrapes: make(chan int), progressed: make(chan struct{}),
+		output: output{log: cfg.Log, accessLog: cfg.AccessLog}, state: State{Table: &routing.Table{}},
+		endpoints: map[routing.EndpointsKey][]netip.AddrPort{}, stale: map[routing.EndpointsKey]bool{}, listeners: map[uint16]*listener{}}
+}
+
+// Run keeps a child running until ctx ends. Then the child stops accepting, and finishes its requests.
+func (s *Supervisor) Run(ctx context.Context) {
+	defer s.close()
+	for pause := minPause; ctx.Err() == nil; pause = min(2*pause, maxPause) {
+		began := time.Now()
+		err := runSession(ctx, s)
+		if ctx.Err() != nil {
+			if err != nil {
+				s.cfg.Log.Warn("the process of sites did not stop cleanly", "error", err)
+			}
+			return
+		}
+		s.noteEnd(err)
+		if time.Since(began) > stableAfter {
+			pause = minPause
+		}
+		sleep.For(ctx, pause)
+	}
+}
+
+func (s *Supervisor) noteEnd(err error) {
+	if err == nil {
+		err = errTerminated
+	}
+	s.cfg.Log.Error("the process of sites has ended; it is started again", "error", err)
+	s.cfg.Warn("SiteProcessEnded", fmt.Sprintf("The process of sites has ended, and is started again: %v", err))
+	s.progress(func() {
+		if s.pid == 0 {
+			s.failedStarts++
+		}
+		s.pid, s.applied, s.lastError = 0, 0, err
+	})
+	s.cfg.Changed()
+}
+
+func (s *Supervisor) close() {
+	s.progress(func() {
+		for _, l := range s.listeners {
+			closeFD(l.fd)
+		}
+		for _, fd := range s.waiting {
+			closeFD(fd)
+		}
+		clear(s.listeners)
+		s.waiting, s.pid, s.stopped = nil, 0, true
+	})
+}
+
+// progress makes a change that Flush may wait for.
+func (s *Supervisor) progress(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+	close(s.progressed)
+	s.progressed = make(chan struct{})
+}
+
+// change makes a change that the child must get.
+func (s *Supervisor) change(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+	s.version++
+	raise(s.wake)
+}
+
+func raise(signal chan<- struct{}) {
+	select {
+	case signal <- struct{}{}:
+	default:
+	}
+}
+
+// Set takes a state with a new table. The caller sets that table's endpoints before, and removes the old ones afterwards.
+func (s *Supervisor) Set(state State) { s.change(func() { s.state = state }) }
+
+// SetEndpoints replaces the endpoints of a key.
+func (s *Supervisor) SetEndpoints(key routing.EndpointsKey, addrs []netip.AddrPort) {
+	s.change(func() {
+		if s.endpoints[key], s.stale[key] = addrs, true; len(addrs) == 0 {
+			delete(s.endpoints, key)
+		}
+	})
+}
+
+// PermitsChanged has Config.Permits asked again for all endpoints.
+func (s *Supervisor) PermitsChanged() {
+	s.change(func() {
+		for key := range s.endpoints {
+			s.stale[key] = true
+		}
+	})
+}
+
+// Listen takes over the listener of a port that has none. The socket stays open while no child runs.
+func (s *Supervisor) Listen(port uint16, l net.Listener) error {
+	fd, err := detach(l)
+	if err == nil {
+		s.change(func() {
+			if s.stopped {
+				closeFD(fd)
+			} else {
+				s.listeners[port] = &listener{fd}
+			}
+		})
+	}
+	return err
+}
+
+// Close closes a port's listener. The port is free after Flush. Connections outlive their listener.
+func (s *Supervisor) Close(port uint16) {
+	s.change(func() {
+		if l := s.listeners[port]; l != nil {
+			closeFD(l.fd)
+			delete(s.listeners, port)
+		}
+	})
+}
+
+// ServeConn takes a client's connection over. Its local address selects the table's listeners.
+func (s *Supervisor) ServeConn(conn net.Conn) {
+	fd, err := detach(conn)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil && !s.stopped && len(s.waiting) < maxWaiting {
+		s.waiting = append(s.waiting, fd)
+		raise(s.wake)
+		return
+	}
+	if closeFD(fd); !s.full && !s.stopped {
+		s.cfg.Log.Warn("connections to the address of a Gateway are closed", "waiting", len(s.waiting), "error", err)
+	}
+	s.full = true
+}
+
+// Flush waits for the child, and reports whether all changes are in force. It does not wait for a child that must restart.
+func (s *Supervisor) Flush(ctx context.Context) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for wanted := s.version; s.applied < wanted; {
+		if s.lastError != nil || s.stopped || ctx.Err() != nil {
+			return false
+		}
+		progressed := s.progressed
+		s.mu.Unlock()
+		select {
+		case <-progressed:
+		case <-ctx.Done():
+		}
+		s.mu.Lock()
+	}
+	return true
+}
+
+// Broken returns the last error if several children in a row have ended before they served.
+func (s *Supervisor) Broken() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failedStarts < brokenAfter {
+		return nil
+	}
+	return s.lastError
+}

@@ -1,0 +1,187 @@
+package siteprocess
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// order is a message of the agent. It has one field set.
+type order struct {
+	Update *update     `cbor:",omitempty"`
+	Listen uint16      `cbor:",omitempty"` // the port of the listener that comes with the message
+	Client bool        `cbor:",omitempty"` // a client's connection comes with the message
+	Scrape bool        `cbor:",omitempty"` // a socket for the metrics comes with the message
+	Dialed *dialResult `cbor:",omitempty"` // the connection comes with the message
+	Drain  bool        `cbor:",omitempty"`
+}
+
+// update has the changes since the last update. An entry without data removes its key.
+type update struct {
+	Table        []byte // nil if the table and the next two fields stay
+	Settings     httpproxy.Settings
+	Challenges   map[string][]byte
+	Certificates map[string]KeyPair
+	Users        map[string][]byte
+	Endpoints    map[routing.EndpointsKey][]netip.AddrPort
+	ClosedPorts  []uint16
+}
+
+type dialResult struct {
+	ID    uint64
+	Error string
+}
+
+// report is a message of the child. It has one field set.
+type report struct {
+	Applied bool         `cbor:",omitempty"` // the last update is in force
+	Taken   bool         `cbor:",omitempty"` // the child has the next client, and has read none of its bytes
+	Dial    *dialRequest `cbor:",omitempty"`
+}
+
+// dialRequest has the arguments of Config.DialExternal.
+type dialRequest struct {
+	ID               uint64
+	Network, Address string
+	Timeout          time.Duration
+}
+
+const (
+	noFD = -1
+	// maxReport bounds a message of the child.
+	maxReport = 4 << 10
+)
+
+// The options are valid, so there is no error.
+var (
+	fromAgent, _ = cbor.DecOptions{MaxArrayElements: math.MaxInt32, MaxMapPairs: math.MaxInt32, UTF8: cbor.UTF8DecodeInvalid}.DecMode()
+	fromChild, _ = cbor.DecOptions{MaxArrayElements: 16, MaxMapPairs: 16, UTF8: cbor.UTF8DecodeInvalid}.DecMode()
+)
+
+// frame puts a message's length before it.
+func frame(message any) ([]byte, error) {
+	body, err := cbor.Marshal(message)
+	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(body)), uint32(len(body))), body...), err
+}
+
+// writeOrder attaches a copy of fd to the first byte.
+func writeOrder(conn *net.UnixConn, o order, fd int) error {
+	data, err := frame(o)
+	if err != nil {
+		return err
+	}
+	var rights []byte
+	if fd != noFD {
+		rights = unix.UnixRights(fd)
+	}
+	n, _, err := conn.WriteMsgUnix(data, rights, nil)
+	if err == nil && n < len(data) {
+		_, err = conn.Write(data[n:])
+	}
+	return err
+}
+
+// readOrder returns a nil file if none was sent, or if this process has no descriptor left.
+func readOrder(conn *net.UnixConn) (o order, file *os.File, err error) {
+	var header [4]byte
+	rights := make([]byte, unix.CmsgSpace(4))
+	n, rightsLen, _, _, err := conn.ReadMsgUnix(header[:], rights)
+	if err != nil {
+		return o, nil, err
+	}
+	if messages, _ := unix.ParseSocketControlMessage(rights[:rightsLen]); len(messages) > 0 { // the kernel wrote them
+		if fds, _ := unix.ParseUnixRights(&messages[0]); len(fds) > 0 {
+			file = os.NewFile(uintptr(fds[0]), "passed socket")
+		}
+	}
+	if _, err := io.ReadFull(conn, header[n:]); err != nil {
+		return o, file, err
+	}
+	body := make([]byte, binary.BigEndian.Uint32(header[:]))
+	if _, err := io.ReadFull(conn, body); err != nil {
+		return o, file, err
+	}
+	err = fromAgent.Unmarshal(body, &o)
+	return o, file, err
+}
+
+var errBadReport = errors.New("it sent an invalid message")
+
+// readReport uses plain reads, so the kernel discards any descriptors that the child attaches.
+func readReport(from io.Reader) (r report, err error) {
+	var size uint32
+	if err := binary.Read(from, binary.BigEndian, &size); err != nil {
+		return r, err
+	}
+	if size > maxReport {
+		return r, fmt.Errorf("%w of %d bytes", errBadReport, size)
+	}
+	body := make([]byte, size)
+	if _, err := io.ReadFull(from, body); err != nil {
+		return r, err
+	}
+	if fromChild.Unmarshal(body, &r) != nil {
+		return r, errBadReport
+	}
+	return r, nil
+}
+
+// socketPair returns this process's end, and the descriptor of the child's end.
+func socketPair() (*net.UnixConn, int, error) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, noFD, err
+	}
+	conn, err := connOf(os.NewFile(uintptr(fds[0]), "socket"))
+	if err != nil {
+		closeFD(fds[1])
+		return nil, noFD, err
+	}
+	return conn.(*net.UnixConn), fds[1], nil
+}
+
+// connOf closes the file, which may be nil.
+func connOf(file *os.File) (net.Conn, error) {
+	if file == nil {
+		return nil, unix.EMFILE
+	}
+	defer file.Close()
+	return net.FileConn(file)
+}
+
+// detach closes a socket and returns a bare copy. Go's poller would wake the agent for each event of the socket.
+func detach(socket io.Closer) (int, error) {
+	defer socket.Close()
+	conn, ok := socket.(syscall.Conn)
+	if !ok {
+		return noFD, fmt.Errorf("%T is no socket", socket)
+	}
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return noFD, err
+	}
+	fd := noFD
+	controlErr := raw.Control(func(original uintptr) { fd, err = copyFD(int(original)) })
+	return fd, errors.Join(controlErr, err)
+}
+
+func copyFD(fd int) (int, error) { return unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0) }
+
+func closeFD(fd int) {
+	if fd != noFD {
+		_ = unix.Close(fd) // nothing was written through it
+	}
+}
