@@ -76,6 +76,8 @@ type Config struct {
 	Shutdown shutdown.Periods
 	// SystemReserved is kept for the system and the agent, as RESOURCE=QUANTITY.
 	SystemReserved []string
+	// SitesMemoryLimit is a quantity that limits the process of sites. Empty means a quarter of the machine's memory.
+	SitesMemoryLimit string
 	// Version is this binary's.
 	Version string
 
@@ -120,8 +122,9 @@ func (c *Config) validate() error {
 	}
 	_, err := c.Eviction.Thresholds()
 	_, wrong := node.ParseReserved(c.SystemReserved)
+	_, wrongLimit := c.sitesMemory()
 	c.Overlay = cmp.Or(c.Overlay, network.OverlayAuto)
-	errs = errors.Join(errs, err, wrong, c.Shutdown.Check(), c.Overlay.Validate(),
+	errs = errors.Join(errs, err, wrong, wrongLimit, c.Shutdown.Check(), c.Overlay.Validate(),
 		validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
 	if len(c.Join) == 0 {
 		errs = errors.Join(errs, errors.New("--join must name at least one server: https://HOST:6443"))

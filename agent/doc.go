@@ -26,7 +26,7 @@
 //
 //  1. The proxy holds new clients of sites for the next agent. In an upgrade, the agent announces its restart (upgrade.go).
 //  2. If the machine is shutting down, the agent waits until its pods have ended.
-//  3. All loops are cancelled. Requests on the kubelet port get 2 s, and requests of sites 5 s.
+//  3. All loops are cancelled. Requests on the kubelet port get 2 s, and requests of sites 5 s. Then the process of sites ends.
 //  4. After the last loop has returned, the proxy stores its sockets for the next agent. Then the network, the image store,
 //     gossip and the API client are closed, and the data folder is unlocked.
 //

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"fmt"
+	"log/slog"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,7 +16,7 @@ import (
 const maxScrapes = 4
 
 // metrics serves the resource usage of this process, its number of pods, and the metrics of parts. The names are the kubelet's.
-func metrics(node string, manager *pods.Manager, parts ...prometheus.Collector) http.Handler {
+func metrics(node string, log *slog.Logger, manager *pods.Manager, parts ...prometheus.Collector) http.Handler {
 	r := prometheus.NewRegistry()
 	name := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "kubelet_node_name", Help: "Always 1; the label is the node's name.", ConstLabels: prometheus.Labels{"node": node},
@@ -25,7 +27,15 @@ func metrics(node string, manager *pods.Manager, parts ...prometheus.Collector) 
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "kubelet_running_pods", Help: "Pods that have a worker: they are started, run, or are being ended.",
 		}, func() float64 { return float64(len(manager.Running())) }))
-	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
+	// The process of sites must not fail the whole scrape, as with a series that it sends twice.
+	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, ErrorHandling: promhttp.ContinueOnError,
+		ErrorLog: scrapeLog{log}})
+}
+
+type scrapeLog struct{ log *slog.Logger }
+
+func (l scrapeLog) Println(words ...any) {
+	l.log.Warn("a scrape of the metrics is incomplete", "error", fmt.Sprintf("%.500s", fmt.Sprint(words...)))
 }
 
 // probeMetrics serves the results of probes.

@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/proxy/sctp"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites"
+	"github.com/holt-project/holt/agent/sites/siteprocess"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/memory"
 )
@@ -67,6 +68,9 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 
 // newSites makes the server of Ingresses and Gateways. It takes the sockets that openTraffic has left in inherited.
 func newSites(cfg *Config, self member, cluster *cluster, desired *desired, tr *traffic, inherited map[string]*os.File) *sites.Sites {
+	limit, _ := cfg.sitesMemory() // validate has checked it
+	launcher := &siteprocess.Launcher{Command: []string{"holt", "agent", SitesCommand}, Node: cfg.Name,
+		Cgroup: SitesCgroup(cfg.CgroupRoot), MemoryLimit: limit, Log: cfg.Log}
 	return sites.New(sites.Config{
 		NodeName: cfg.Name, API: self.api, Services: cluster.feed, Pods: desired.Pods, Node: cluster.ownNode,
 		Synced: []<-chan struct{}{desired.synced, cluster.nodes.Synced(), tr.policies.Ready()},
@@ -79,10 +83,11 @@ func newSites(cfg *Config, self member, cluster *cluster, desired *desired, tr *
 		Inherited: inherited,
 		Listen:    func(port uint16) (net.Listener, error) { return net.Listen("tcp", fmt.Sprintf(":%d", port)) },
 		Intercept: tr.proxy.UpdateLocal,
-		Permits:   tr.policies.PermitsSite,
+		Launch:    launcher.Launch,
+		Permits:   tr.policies.PermitsSite, PermitsChanged: tr.policies.Changed(),
 		Dial:      new(net.Dialer).DialContext,
 		Warn:      cluster.warn,
-		AccessLog: os.Stdout, Log: cfg.Log, TuneMemory: memory.ForProxy().Run,
+		AccessLog: os.Stdout, Log: cfg.Log, TuneMemory: memory.New().Run,
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/shutdown"
+	"github.com/holt-project/holt/agent/sites/siteprocess"
 )
 
 func newAgent() *cobra.Command {
@@ -66,8 +67,13 @@ ends or is killed, and it finds them again.`,
 	f.StringToStringVar(&c.Runtimes, "runtime", nil, "an OCI runtime for pods whose RuntimeClass has its handler, as HANDLER=PATH: crun=/usr/bin/crun; "+
 		"runsc serves only pods of one container, and Kata 2 and later have no OCI command line")
 	f.StringVar(&c.StaticPods, "static-pods", "", "folder of the manifests of static pods (default: manifests in data-dir)")
+	f.StringVar(&c.SitesMemoryLimit, "sites-memory-limit", "",
+		"most memory of the process that serves Ingresses and Gateways, such as 2Gi (default: a quarter of the machine's)")
 	addNodeHealthFlags(cmd, &c)
-	cmd.AddCommand(newShutdown())
+	cmd.AddCommand(newShutdown(), &cobra.Command{
+		Use: agent.SitesCommand, Short: "Serve the sites of an agent", Hidden: true, DisableFlagParsing: true,
+		RunE: func(cmd *cobra.Command, args []string) error { return siteprocess.Main(cmd.Context(), args) },
+	})
 	return cmd
 }
 

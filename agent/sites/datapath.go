@@ -1,90 +1,111 @@
 package sites
 
 import (
-	"io"
-	"log/slog"
+	"context"
+	"net"
+	"net/netip"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/agent/sites/siteprocess"
+	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-func proxyConfig(s *Sites) httpproxy.Config {
-	return httpproxy.Config{
-		Log:           s.cfg.Log,
-		Node:          s.cfg.NodeName,
-		Permits:       s.cfg.Permits,
-		Dial:          s.cfg.Dial,
-		DialExternal:  s.cfg.Guard.externalDialer(s.cfg.Dial),
-		HTTPChallenge: s.challenges.HTTP,
-		ALPNChallenge: s.challenges.ALPN,
-	}
-}
-
-// dataPath gives the proxy a table and everything that the table refers to.
+// dataPath gives the process of sites a table and everything that the table refers to.
 type dataPath struct {
-	proxy     *httpproxy.Proxy
+	process   *process
 	endpoints *endpoints
-	accessLog io.Writer
-	log       *slog.Logger
-	// The Secrets that the proxy has, by key.
-	certificates, users map[string]*corev1.Secret
 }
 
-// set loads what the new table needs before the switch, and drops what the old table needed after it.
+// set starts the process for a table with listeners. It loads what the new table needs before the switch, and drops what
+// the old table needed after it.
 func (d *dataPath) set(in *input, table *routing.Table) {
-	settings := httpproxy.Settings{ProxyProtocolFrom: in.settings.ProxyProtocol, TrustedProxies: in.settings.TrustedProxies,
-		AccessLogFormat: in.settings.AccessLog, Compress: in.settings.Compress}
-	if settings.AccessLogFormat != "" {
-		settings.AccessLog = d.accessLog
+	if len(table.Listeners) > 0 {
+		d.process.start()
 	}
-	if err := d.proxy.SetSettings(settings); err != nil {
-		d.log.Error("the settings of sites are refused", "error", err)
+	if p := d.process.Load(); p != nil {
+		refs := referencesOf(table)
+		d.endpoints.add(refs.endpoints)
+		p.Set(stateOf(in, table, refs))
+		d.endpoints.keepOnly(refs.endpoints)
 	}
-	setCertificate := func(key string, data map[string][]byte) error {
-		return d.proxy.SetCertificate(key, data[corev1.TLSCertKey], data[corev1.TLSPrivateKeyKey])
-	}
-	setUsers := func(key string, data map[string][]byte) error { return d.proxy.SetUsers(key, data[ingress.UsersKey]) }
-	refs := referencesOf(table)
-	certificates, users := d.load(in, refs.certificates, d.certificates, setCertificate), d.load(in, refs.users, d.users, setUsers)
-	d.endpoints.add(refs.endpoints)
-
-	d.proxy.SetTable(table)
-
-	d.endpoints.keepOnly(refs.endpoints)
-	unload(d.certificates, certificates, setCertificate)
-	unload(d.users, users, setUsers)
-	d.certificates, d.users = certificates, users
 }
 
-// setSecret gives the proxy a Secret's data. nil makes it forget the key.
-type setSecret func(key string, data map[string][]byte) error
-
-// load sets the Secrets that have changed, and returns all that exist.
-func (d *dataPath) load(in *input, keys map[string]bool, old map[string]*corev1.Secret, set setSecret) map[string]*corev1.Secret {
-	next := make(map[string]*corev1.Secret, len(keys))
-	for key := range keys {
+// stateOf takes from the Secrets only the files that the table needs.
+func stateOf(in *input, table *routing.Table, refs references) siteprocess.State {
+	s := siteprocess.State{
+		Table: table, Certificates: make(map[string]siteprocess.KeyPair, len(refs.certificates)), Users: map[string][]byte{},
+		Settings: httpproxy.Settings{ProxyProtocolFrom: in.settings.ProxyProtocol, TrustedProxies: in.settings.TrustedProxies,
+			AccessLogFormat: in.settings.AccessLog, Compress: in.settings.Compress},
+	}
+	secretOf := func(key string) *corev1.Secret {
 		namespace, name, _ := strings.Cut(key, "/")
-		secret := in.secret(namespace, name)
-		if secret == nil {
-			continue
-		}
-		if next[key] = secret; secret != old[key] {
-			if err := set(key, secret.Data); err != nil {
-				d.log.Warn("a Secret of a site is not valid", "secret", key, "error", err)
-			}
+		return in.secret(namespace, name)
+	}
+	for key := range refs.certificates {
+		if secret := secretOf(key); secret != nil {
+			s.Certificates[key] = siteprocess.KeyPair{Certificate: secret.Data[corev1.TLSCertKey], Key: secret.Data[corev1.TLSPrivateKeyKey]}
 		}
 	}
-	return next
+	for key := range refs.users {
+		if secret := secretOf(key); secret != nil {
+			s.Users[key] = secret.Data[ingress.UsersKey]
+		}
+	}
+	if secret := in.secret(metav1.NamespaceSystem, acmechallenge.SecretName); secret != nil {
+		s.Challenges = secret.Data
+	}
+	return s
 }
 
-func unload(old, next map[string]*corev1.Secret, set setSecret) {
-	for key := range old {
-		if next[key] == nil {
-			_ = set(key, nil) // forgetting cannot fail
-		}
+// process has a Supervisor while the node has a site. Only Run's goroutine starts and stops it.
+type process struct {
+	atomic.Pointer[siteprocess.Supervisor]
+	cfg     siteprocess.Config
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func (p *process) start() {
+	if p.Load() != nil {
+		return
+	}
+	supervisor := siteprocess.New(p.cfg)
+	ctx, cancel := context.WithCancel(context.Background())
+	p.cancel = cancel
+	p.Store(supervisor)
+	p.running.Go(func() { supervisor.Run(ctx) })
+}
+
+// stop returns while the process still drains, so a new site does not wait for it.
+func (p *process) stop() {
+	if p.Swap(nil) != nil {
+		p.cancel()
+	}
+}
+
+// flush reports whether all changes are in force.
+func (p *process) flush(ctx context.Context) bool {
+	supervisor := p.Load()
+	return supervisor == nil || supervisor.Flush(ctx)
+}
+
+func (p *process) setEndpoints(key routing.EndpointsKey, addrs []netip.AddrPort) {
+	p.Load().SetEndpoints(key, addrs) // only a table with listeners has endpoints
+}
+
+// serveConn takes a client's connection over and returns at once.
+func (p *process) serveConn(c net.Conn) {
+	if supervisor := p.Load(); supervisor != nil {
+		supervisor.ServeConn(c)
+	} else {
+		_ = c.Close() // the node serves no site
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,8 +12,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +26,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/agent/sites/siteprocess"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
@@ -45,6 +49,8 @@ type fixture struct {
 	revision uint64
 	// A backend signals arrived for the path /slow, and answers after release.
 	arrived, release chan struct{}
+	child            atomic.Pointer[siteprocess.Child] // the last one
+	cannotStart      atomic.Bool
 
 	mu       sync.Mutex
 	backends map[string]string // from a pod's address to loopback
@@ -58,8 +64,8 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 	t.Setenv("NOTIFY_SOCKET", "")
 	f.stream, f.batches = io.Pipe()
 	cfg := Config{NodeName: "n1", API: f, Services: f.services, Node: f.currentNode, Pods: func() []*corev1.Pod { return nil },
-		TuneMemory: func(context.Context) {},
-		Guard:      testGuard(), Listen: f.listen, Dial: f.dial, Warn: func(string, string) {}, Log: slog.New(slog.DiscardHandler)}
+		TuneMemory: func(context.Context) {}, Launch: f.launch, Permits: func(netip.AddrPort) bool { return true },
+		Guard: testGuard(), Listen: f.listen, Dial: f.dial, Warn: func(string, string) {}, Log: slog.New(slog.DiscardHandler)}
 	for _, c := range change {
 		c(&cfg)
 	}
@@ -107,24 +113,26 @@ func (f *fixture) currentNode() *corev1.Node {
 	return f.node
 }
 
-// portListener makes its connections look as if they had reached the port.
-type portListener struct {
-	net.Listener
-	port uint16
-}
-
-type portConn struct {
-	net.Conn
-	port uint16
-}
-
-func (l portListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	return portConn{c, l.port}, err
-}
-
-func (c portConn) LocalAddr() net.Addr {
-	return &net.TCPAddr{IP: net.ParseIP(nodeAddr), Port: int(c.port)}
+// launch runs the child's code in this process, where it can use the fixture's network. Kill cuts its socket.
+func (f *fixture) launch(files siteprocess.Files) (siteprocess.Child, error) {
+	if f.cannotStart.Load() {
+		return siteprocess.Child{}, errors.Join(errors.New("no start"), files.Close())
+	}
+	control, err := net.FileConn(files.Control)
+	if err != nil {
+		return siteprocess.Child{}, err
+	}
+	ended := make(chan error, 1)
+	go func() {
+		ended <- siteprocess.Serve(context.Background(), files, siteprocess.Options{Node: "n1", Dial: f.dial})
+		control.Close()
+		files.Close()
+	}()
+	child := siteprocess.Child{PID: os.Getpid(), Wait: func() error { return <-ended }, Kill: func() {
+		control.(*net.UnixConn).CloseRead()
+	}}
+	f.child.Store(&child)
+	return child, nil
 }
 
 func (f *fixture) listen(port uint16) (net.Listener, error) {
@@ -135,7 +143,7 @@ func (f *fixture) listen(port uint16) (net.Listener, error) {
 		return nil, err
 	}
 	f.ports[port] = l.Addr().String()
-	return portListener{l, port}, nil
+	return l, nil
 }
 
 func (f *fixture) dial(ctx context.Context, network, address string) (net.Conn, error) {

@@ -8,14 +8,12 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"sync"
 	"syscall"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/linux/fdstore"
 	"github.com/holt-project/holt/internal/podrules"
@@ -25,19 +23,18 @@ import (
 
 // portSockets keeps a socket for each port that the table has on the node's addresses.
 type portSockets struct {
-	cfg   Config
-	serve func(net.Conn)
+	cfg     Config
+	process *process // holds the sockets
 
 	wanted      map[uint16]bool
 	intercepted []netip.AddrPort
 	held        map[types.NamespacedName][]loadbalancer.Port // by load balancers
-	open        map[uint16]net.Listener
+	open        map[uint16]bool
 	blocked     map[uint16]string
-	accepting   sync.WaitGroup
 }
 
-func newPorts(cfg Config, serve func(net.Conn)) *portSockets {
-	return &portSockets{cfg: cfg, serve: serve, open: map[uint16]net.Listener{}, held: map[types.NamespacedName][]loadbalancer.Port{}}
+func newPorts(cfg Config, process *process) *portSockets {
+	return &portSockets{cfg: cfg, process: process, open: map[uint16]bool{}, held: map[types.NamespacedName][]loadbalancer.Port{}}
 }
 
 func storedName(port uint16) string { return "sites-" + strconv.Itoa(int(port)) }
@@ -55,7 +52,7 @@ func (p *portSockets) want(t *routing.Table) {
 	slices.SortFunc(own, netip.AddrPort.Compare)
 	if own = slices.Compact(own); !slices.Equal(own, p.intercepted) {
 		p.intercepted = own
-		p.cfg.Intercept(own, p.serve)
+		p.cfg.Intercept(own, p.process.serveConn)
 	}
 }
 
@@ -85,9 +82,10 @@ func (p *portSockets) sync() feed.Report {
 			}
 		}
 	}
-	for port, l := range p.open {
+	for port := range p.open {
 		if !p.wanted[port] || blocked[port] != "" {
-			p.note(errors.Join(l.Close(), fdstore.Remove(storedName(port))))
+			p.process.Load().Close(port)
+			p.note(fdstore.Remove(storedName(port)))
 			delete(p.open, port)
 		}
 	}
@@ -96,7 +94,21 @@ func (p *portSockets) sync() feed.Report {
 	}
 	clear(p.cfg.Inherited)
 	p.blocked = blocked
-	return feed.Report{Ports: slices.Sorted(maps.Keys(p.open)), Blocked: blocked, OwnAddresses: len(p.intercepted) > 0}
+	return p.report()
+}
+
+// report takes the node out of the statuses while its process cannot start. The sockets stay open meanwhile.
+func (p *portSockets) report() feed.Report {
+	if supervisor := p.process.Load(); supervisor != nil {
+		if err := supervisor.Broken(); err != nil {
+			blocked := maps.Clone(p.blocked)
+			for port := range p.open {
+				blocked[port] = fmt.Sprintf("the process of sites does not start (%v); see the agent's log", err)
+			}
+			return feed.Report{Blocked: blocked}
+		}
+	}
+	return feed.Report{Ports: slices.Sorted(maps.Keys(p.open)), Blocked: p.blocked, OwnAddresses: len(p.intercepted) > 0}
 }
 
 func (p *portSockets) ensure(port uint16) error {
@@ -105,13 +117,15 @@ func (p *portSockets) ensure(port uint16) error {
 			return fmt.Errorf("the Service %s has the port; delete it, or give it an address of its own", service)
 		}
 	}
-	if p.open[port] != nil {
+	if p.open[port] {
 		return nil
 	}
 	l, err := p.listen(port)
 	if err == nil {
-		p.open[port] = l
-		p.accepting.Go(func() { httpproxy.Accept(l, p.serve, p.cfg.Log) })
+		err = p.process.Load().Listen(port, l)
+	}
+	if err == nil {
+		p.open[port] = true
 	}
 	return err
 }
@@ -157,15 +171,14 @@ func podWithHostPort(pods []*corev1.Pod, port uint16) (first string) {
 	return first
 }
 
-// handOver stops accepting. A stored socket stays open, so new connections wait in its backlog for the next agent.
+// handOver closes the sockets. A stored socket stays open, so new connections wait in its backlog for the next agent.
 func (p *portSockets) handOver() {
-	for _, l := range p.open {
-		p.note(l.Close())
+	for port := range p.open {
+		p.process.Load().Close(port)
 	}
 	for _, file := range p.cfg.Inherited {
 		p.note(file.Close())
 	}
-	p.accepting.Wait()
 }
 
 func (p *portSockets) note(err error) {

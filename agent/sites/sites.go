@@ -8,26 +8,20 @@ import (
 	"net/netip"
 	"os"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/agent/sites/siteprocess"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-const (
-	// retryInterval is how often a blocked port or a failed report is tried again.
-	retryInterval = time.Second
-	// drainTimeout is how long a stopping agent waits for requests. The next agent cannot start before that.
-	drainTimeout = 5 * time.Second
-)
+// retryInterval is how often a blocked port or a failed report is tried again.
+const retryInterval = time.Second
 
 // API reaches the servers.
 type API interface {
@@ -53,10 +47,14 @@ type Config struct {
 	Listen func(port uint16) (net.Listener, error)
 	// Intercept replaces the addresses, which are on no interface, whose connections go to accept.
 	Intercept func(addrs []netip.AddrPort, accept func(net.Conn))
-	// Dial connects to an address that Guard allows.
+	// Launch starts the process that serves the sites.
+	Launch siteprocess.Launch
+	// Dial connects to an address of a URL that Guard allows. The process dials endpoints itself.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Permits reports whether network policies let sites reach a backend.
 	Permits func(backend netip.AddrPort) bool
+	// PermitsChanged gets a value when the answers of Permits may have changed.
+	PermitsChanged <-chan struct{}
 	// TuneMemory runs from the first site until its context ends.
 	TuneMemory func(context.Context)
 	// Warn records an Event about the node.
@@ -67,11 +65,12 @@ type Config struct {
 
 // Sites serves the sites of a node.
 type Sites struct {
-	cfg        Config
-	proxy      atomic.Pointer[httpproxy.Proxy] // nil until the first listener is wanted
-	progress   progress
-	reporter   *reporter
-	challenges acmechallenge.Responder
+	cfg      Config
+	process  process
+	progress progress
+	reporter *reporter
+	// restarted gets a value when a process has begun to serve, or has ended.
+	restarted chan struct{}
 
 	objects  feed.Objects
 	sources  []source
@@ -87,7 +86,15 @@ type Sites struct {
 func New(cfg Config) *Sites {
 	s := &Sites{cfg: cfg, reporter: newReporter(cfg), services: make(chan []servicefeed.Entry), resolved: make(chan resolution)}
 	s.ready = make(chan struct{})
-	s.sources, s.ports = newSources(s), newPorts(cfg, s.serveConn)
+	s.sources, s.ports, s.restarted = newSources(), newPorts(cfg, &s.process), make(chan struct{}, 1)
+	s.process.cfg = siteprocess.Config{Launch: cfg.Launch, Permits: cfg.Permits, Warn: cfg.Warn, AccessLog: cfg.AccessLog, Log: cfg.Log,
+		DialExternal: s.cfg.Guard.externalDialer(s.cfg.Dial),
+		Changed: func() {
+			select {
+			case s.restarted <- struct{}{}:
+			default:
+			}
+		}}
 	return s
 }
 
@@ -102,6 +109,7 @@ func (s *Sites) Run(ctx context.Context) {
 	s.wg.Go(func() { s.reporter.run(ctx) })
 	markReady := sync.OnceFunc(func() { close(s.ready) })
 	var retry <-chan time.Time
+	var revision uint64
 	for {
 		select {
 		case b := <-batches:
@@ -113,8 +121,16 @@ func (s *Sites) Run(ctx context.Context) {
 			if changed && !s.update(ctx) {
 				continue
 			}
-			s.progress.set(b.Revision)
+			revision = b.Revision
+			s.confirm(ctx, revision)
 			markReady()
+		case <-s.restarted:
+			s.confirm(ctx, revision)
+			s.reporter.set(s.ports.sync())
+		case <-s.cfg.PermitsChanged:
+			if p := s.process.Load(); p != nil {
+				p.PermitsChanged()
+			}
 		case entries := <-s.services:
 			s.dataPath.endpoints.update(entries)
 			if s.ports.noteServices(entries) {
@@ -131,6 +147,13 @@ func (s *Sites) Run(ctx context.Context) {
 		if retry == nil && len(s.ports.blocked) > 0 {
 			retry = time.After(retryInterval)
 		}
+	}
+}
+
+// confirm tells the leader a revision only if the process has it, and with it the open ACME challenges.
+func (s *Sites) confirm(ctx context.Context, revision uint64) {
+	if s.process.flush(ctx) {
+		s.progress.set(revision)
 	}
 }
 
@@ -154,21 +177,19 @@ func (s *Sites) update(ctx context.Context) bool {
 	}
 	if s.dataPath != nil {
 		s.dataPath.set(in, table)
-		s.proxy.Store(s.dataPath.proxy)
 	}
 	s.ports.want(table)
-	s.reporter.set(s.ports.sync())
+	report := s.ports.sync()
+	s.process.flush(ctx) // an open port must have its routes, and a closed port must be free
+	if s.reporter.set(report); len(table.Listeners) == 0 {
+		s.process.stop()
+	}
 	return true
 }
 
 // start makes the data path. It waits for all Services and pods, so that no request fails for lack of endpoints, and no
 // port is taken from its user.
 func (s *Sites) start(ctx context.Context) bool {
-	proxy, err := httpproxy.New(proxyConfig(s))
-	if err != nil {
-		s.cfg.Log.Error("sites cannot be served", "error", err)
-		return false
-	}
 	s.wg.Go(func() { s.cfg.TuneMemory(ctx) })
 	s.wg.Go(func() {
 		s.cfg.Services.Follow(ctx, func(entries []servicefeed.Entry) { send(ctx, s.services, entries) })
@@ -189,8 +210,7 @@ func (s *Sites) start(ctx context.Context) bool {
 		s.wg.Go(func() { keepResolving(ctx, name, s.cfg.Guard, s.resolved, s.cfg.Log) })
 		return cancel
 	}
-	s.dataPath = &dataPath{proxy: proxy, accessLog: s.cfg.AccessLog, log: s.cfg.Log,
-		endpoints: newEndpoints(s.cfg.Services, s.cfg.Guard, proxy.SetEndpoints, resolve)}
+	s.dataPath = &dataPath{&s.process, newEndpoints(s.cfg.Services, s.cfg.Guard, s.process.setEndpoints, resolve)}
 	return ctx.Err() == nil
 }
 
@@ -198,21 +218,8 @@ func (s *Sites) stop() {
 	s.wg.Wait()
 	s.reporter.leave()
 	s.ports.handOver()
-	if s.dataPath != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-		defer cancel()
-		s.dataPath.proxy.Drain(ctx)
-	}
-}
-
-// serveConn takes a client's connection over and returns at once. The connection's local address selects the listeners.
-func (s *Sites) serveConn(c net.Conn) {
-	local, ok := c.LocalAddr().(*net.TCPAddr)
-	if proxy := s.proxy.Load(); proxy != nil && ok {
-		proxy.ServeConn(c, netip.AddrPortFrom(local.AddrPort().Addr().Unmap(), uint16(local.Port)))
-	} else {
-		_ = c.Close() // the node serves no site
-	}
+	s.process.stop()
+	s.process.running.Wait()
 }
 
 // Describe describes nothing, because the metrics appear with the first site.
@@ -220,8 +227,8 @@ func (s *Sites) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (s *Sites) Collect(out chan<- prometheus.Metric) {
-	if proxy := s.proxy.Load(); proxy != nil {
-		proxy.Collector().Collect(out)
+	if p := s.process.Load(); p != nil {
+		p.Collect(out)
 	}
 }
 

@@ -2,12 +2,13 @@ package sites
 
 import (
 	"fmt"
-	"log/slog"
+	"io"
 	"net"
 	"net/http/httptest"
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -97,8 +98,8 @@ func TestTakenPorts(t *testing.T) {
 				Spec: corev1.PodSpec{Containers: []corev1.Container{{Ports: []corev1.ContainerPort{{HostPort: 443, Protocol: corev1.ProtocolTCP}}}}}}}
 		}
 	})
-	if f.apply(); f.sites.proxy.Load() != nil {
-		t.Error("a node without sites has a proxy")
+	if f.apply(); f.child.Load() != nil {
+		t.Error("a node without sites has a process")
 	}
 	f.apply(ingresstest.New("i", "default a"))
 	f.apply(ingresstest.New("i", "default b"))
@@ -154,20 +155,21 @@ func TestAConnectionWaitsForTheNextAgent(t *testing.T) {
 	}
 	defer waiting.Close()
 
-	var intercepted []netip.AddrPort
-	served := make(chan net.Conn, 1)
-	p := newPorts(Config{Inherited: map[string]*os.File{"sites-80": stored}, Log: slog.New(slog.DiscardHandler),
-		Intercept: func(addrs []netip.AddrPort, _ func(net.Conn)) { intercepted = addrs }}, func(c net.Conn) { served <- c })
-	defer p.handOver()
-	own := netip.MustParseAddrPort("192.0.2.9:443")
-	p.want(&routing.Table{Listeners: []routing.Listener{{Port: 80}, {Address: own.Addr(), Port: 443}, {Address: own.Addr(), Port: 443}}})
-	if r := p.sync().String(); r != `{"ports":[80],"ownAddresses":true}` || !slices.Equal(intercepted, []netip.AddrPort{own}) {
-		t.Fatal(r, intercepted)
+	f := newFixture(t, func(c *Config) { c.Inherited = map[string]*os.File{"sites-80": stored} })
+	f.apply(ingresstest.New("i", "default a"))
+	fmt.Fprint(waiting, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")
+	if answer, err := io.ReadAll(waiting); !strings.HasSuffix(string(answer), "a /") {
+		t.Errorf("got %q, %v", answer, err)
 	}
-	c := <-served
-	defer c.Close()
-	if c.RemoteAddr().String() != waiting.LocalAddr().String() {
-		t.Errorf("served %v", c.RemoteAddr())
+}
+
+func TestOwnAddressesAreIntercepted(t *testing.T) {
+	var intercepted []netip.AddrPort
+	p := newPorts(Config{Intercept: func(addrs []netip.AddrPort, _ func(net.Conn)) { intercepted = addrs }}, new(process))
+	own := netip.MustParseAddrPort("192.0.2.9:443")
+	p.want(&routing.Table{Listeners: []routing.Listener{{Address: own.Addr(), Port: 443}, {Address: own.Addr(), Port: 443}}})
+	if r := p.sync().String(); r != `{"ownAddresses":true}` || !slices.Equal(intercepted, []netip.AddrPort{own}) {
+		t.Fatal(r, intercepted)
 	}
 }
 

@@ -26,12 +26,7 @@ func (in *input) secret(namespace, name string) *corev1.Secret {
 	return feed.Get[corev1.Secret](in.objects, "secrets", namespace, name)
 }
 
-func newSources(s *Sites) []source {
-	return []source{
-		withGateways(ingressSource()),
-		challengeSource(&s.challenges),
-	}
-}
+func newSources() []source { return []source{withGateways(ingressSource())} }
 
 func ingressSource() source {
 	var translator ingress.Translator

@@ -90,9 +90,17 @@ func stop(ctx context.Context, r machine.Role) error {
 func planPods(p *plan, r machine.Role) error {
 	root := r.Settings["cgroup-root"]
 	hierarchies, err := mountinfo.GetMounts(mountinfo.FSTypeFilter("cgroup", "cgroup2"))
-	if err != nil || root == "" ||
-		!slices.ContainsFunc(hierarchies, func(h *mountinfo.Info) bool { return machine.Exists(filepath.Join(h.Mountpoint, root)) }) {
+	if err != nil || root == "" {
 		return err
+	}
+	exists := func(path string) bool {
+		return slices.ContainsFunc(hierarchies, func(h *mountinfo.Info) bool { return machine.Exists(filepath.Join(h.Mountpoint, path)) })
+	}
+	if sites := agent.SitesCgroup(root); exists(sites) { // a killed agent leaves it
+		p.add("Remove the cgroup of sites", []string{sites}, func(ctx context.Context) error { return removeGroup(ctx, sites) })
+	}
+	if !exists(root) {
+		return nil
 	}
 	parents := []string{filepath.Join(root, oci.BurstableGroup), filepath.Join(root, oci.BestEffortGroup), root}
 	groups, err := podGroups(r, parents)
@@ -115,6 +123,16 @@ func planPods(p *plan, r machine.Role) error {
 		return err
 	})
 	return err
+}
+
+func removeGroup(ctx context.Context, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	g, err := cgroup.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(g.Kill(ctx), g.Remove(ctx))
 }
 
 func podGroups(r machine.Role, parents []string) ([]*cgroup.Group, error) {

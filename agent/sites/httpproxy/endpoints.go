@@ -147,7 +147,7 @@ func (s *endpoints) external(address string) *endpoint {
 	return s.externals[address]
 }
 
-// pick returns the next permitted endpoint that was not tried, or nil.
+// pick returns the next endpoint that was not tried, or nil.
 func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
 	if b.external != "" {
 		if len(tried) > 0 {
@@ -160,10 +160,10 @@ func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
 		return nil
 	}
 	var avoided *endpoint
-	permits, start, count := s.config.Permits, service.turn.Add(1), uint64(len(service.endpoints))
+	start, count := service.turn.Add(1), uint64(len(service.endpoints))
 	for i := range count {
 		e := service.endpoints[(uint64(start)+i)%count]
-		if slices.Contains(tried, e) || !permits(e.addr) {
+		if slices.Contains(tried, e) {
 			continue
 		}
 		if e.worthTrying() {
@@ -181,7 +181,7 @@ func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
 func (s *endpoints) byID(b *routing.Backend, id string) *endpoint {
 	if service := s.services.get(b.Endpoints); service != nil && !b.Invalid {
 		for _, e := range service.endpoints {
-			if e.id == id && s.config.Permits(e.addr) && e.worthTrying() {
+			if e.id == id && e.worthTrying() {
 				return e
 			}
 		}

@@ -154,16 +154,6 @@ func TestRefusingEndpointsArePassedOver(t *testing.T) {
 	})
 }
 
-func TestPoliciesHoldForPooledConnections(t *testing.T) {
-	var denied atomic.Bool
-	s := newSite(t, Config{Permits: func(netip.AddrPort) bool { return !denied.Load() }})
-	s.pods("web", echo(""))
-	s.route(&routing.Rule{Backends: to("web")})
-	s.get("/").want(200)
-	denied.Store(true)
-	s.get("/").want(503)
-}
-
 // hookedConn calls a function before each write.
 type hookedConn struct {
 	*net.TCPConn

@@ -30,8 +30,6 @@ type Config struct {
 	Dial dialFunc
 	// DialExternal connects to the URLs of external authentication. It must refuse forbidden addresses. The default refuses all.
 	DialExternal dialFunc
-	// Permits is asked whenever an endpoint is picked.
-	Permits func(backend netip.AddrPort) bool
 
 	// HTTPChallenge answers ACME's HTTP-01. A request for an unknown token is routed as usual.
 	HTTPChallenge func(host, token string) (keyAuthorization string, ok bool)
@@ -82,9 +80,6 @@ type settings struct {
 func New(config Config) (*Proxy, error) {
 	config.Log = cmp.Or(config.Log, slog.Default())
 	config.ackTimeout = cmp.Or(config.ackTimeout, ackTimeout)
-	if config.Permits == nil {
-		config.Permits = func(netip.AddrPort) bool { return true }
-	}
 	if config.Dial == nil {
 		config.Dial = new(net.Dialer).DialContext
 	}
