@@ -26,6 +26,20 @@ func Memory(pid int) (rss, pss int64, err error) {
 	return sizes["Rss:"], sizes["Pss:"], err
 }
 
+// MemoryTogether is the resident memory of processes that run one binary. The pages of files count once, with the
+// process that has most of them.
+func MemoryTogether(pids ...int) (int64, error) {
+	var anonymous, files int64
+	for _, pid := range pids {
+		sizes, err := rollup(pid)
+		if err != nil {
+			return 0, err
+		}
+		anonymous, files = anonymous+sizes["Anonymous:"], max(files, sizes["Rss:"]-sizes["Anonymous:"])
+	}
+	return anonymous + files, nil
+}
+
 func rollup(pid int) (map[string]int64, error) {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {

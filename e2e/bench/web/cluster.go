@@ -53,7 +53,12 @@ func measureCluster(ctx context.Context, dir string, table *figures.Table) (err 
 		}
 		table.AddTimes("create of an Ingress to its first answer on all nodes", holtColumn, took)
 	}
-	resident, _, err := figures.Memory(c.Agents()[0].PID)
+	agent := c.Agents()[0]
+	child, _, err := c.SiteProcess(agent.Name)
+	if err != nil {
+		return err
+	}
+	resident, err := figures.MemoryTogether(agent.PID, child)
 	table.AddReading(fmt.Sprintf("memory of a whole agent with %d sites", sites), holtColumn, figures.Bytes, float64(resident))
 	return err
 }

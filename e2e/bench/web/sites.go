@@ -18,6 +18,7 @@ import (
 	"runtime/pprof"
 	"time"
 
+	"github.com/holt-project/holt/agent/sites/confine"
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -89,7 +90,12 @@ func serveSites(ctx context.Context, dir, listen, backend string) error {
 	if err != nil {
 		return err
 	}
-	go memory.ForProxy().Run(ctx) // as in the agent
+	if *profile == "" { // the filter refuses a profile's timers
+		if err := confine.FilterCalls(); err != nil {
+			return err
+		}
+	}
+	go memory.ForProxy().Run(ctx) // as in the process of sites
 	context.AfterFunc(ctx, func() { l.Close() })
 	httpproxy.Accept(l, func(c net.Conn) { proxy.ServeConn(c, local) }, slog.Default())
 	return nil
