@@ -93,6 +93,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	startAnnouncer(t, cfg, cluster)
 	workloads.start(t, cfg.RunDir, cluster, desired)
 	t.start(sites.Run)
+	readyWithSites(t, cfg, sites)
 	t.start(cluster.reclaimVolumes)
 	maintainImages(t, cfg, images, cluster.warn)
 	t.startVital("pod subnet", func(ctx context.Context) error {

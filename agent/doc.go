@@ -18,7 +18,8 @@
 //  5. Open the image store, set up the network, and start the proxy. Inherited TCP connections go on from here.
 //  6. Read the static pods. Make the pod manager with its fence and the node's health, then the sites and the kubelet port.
 //  7. Start all loops. Static pods run at once, and the API's pods when all pods and Services are listed. The proxy lets
-//     waiting clients in when it knows all routes. Config.Ready is called when the Nodes are listed.
+//     waiting clients in when it knows all routes. Config.Ready is called when the Nodes are listed. In the trial of
+//     an upgrade it also waits for the process of sites.
 //
 // # Stop
 //

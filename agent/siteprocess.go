@@ -1,13 +1,18 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/holt-project/holt/agent/sites"
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/linux/memory"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // SitesCommand is the subcommand of holt agent that calls siteprocess.Main.
@@ -29,4 +34,26 @@ func (c *Config) sitesMemory() (int64, error) {
 		return 0, fmt.Errorf("--sites-memory-limit %q: give at least %dMi, as in 2Gi", c.SitesMemoryLimit, minSitesMemory>>20)
 	}
 	return limit.Value(), nil
+}
+
+// readyWithSites delays Config.Ready in the trial of an upgrade until the process of sites serves. So a binary whose
+// process cannot start on this machine is rolled back.
+func readyWithSites(t *tasks, cfg *Config, s *sites.Sites) {
+	if cfg.Ready == nil || cfg.upgradeDowntime() == 0 {
+		return
+	}
+	ready := cfg.Ready
+	registered, markRegistered := latch()
+	cfg.Ready = markRegistered
+	t.start(func(ctx context.Context) {
+		client.AwaitAll(ctx, registered)
+		limited, cancel := context.WithTimeout(ctx, optionalTimeout)
+		defer cancel()
+		client.AwaitAll(limited, s.Ready())
+		for !s.Serves(ctx) && sleep.For(ctx, 50*time.Millisecond) {
+		}
+		if ctx.Err() == nil {
+			ready()
+		}
+	})
 }

@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -73,6 +75,22 @@ func TestSiteProcess(t *testing.T) {
 	shell := hostShell{t, node}
 	shell.await(true, shell.resetCommand(c)+" --force", "Remove the cgroup of sites")
 	awaitProcess("the reset removes the cgroup", nothing)
+}
+
+func TestUpgradeNeedsTheSiteProcess(t *testing.T) {
+	sideBySide(t, short)
+	c := ownCluster(t, harness.Size{Servers: 1, Combined: true})
+	host := hostShell{t, c.Servers()[0]}
+	kubectl(t, c, "create", "ingress", "site", "--default-backend=none:80")
+	ask := "curl --silent --max-time 60 --include " + nodeURL(host.host, 80)
+	host.await(true, ask, "HTTP/1.1 503")
+
+	binary, err := os.ReadFile(programs.Holt)
+	testkit.Must(t, err)
+	broken := filepath.Join(t.TempDir(), "holt") // its process of sites cannot list its descriptors, and ends
+	testkit.Must(t, os.WriteFile(broken, bytes.ReplaceAll(binary, []byte("/proc/self/fd"), []byte("/proc/self/no")), 0o600))
+	(&upgrade{t: t, cluster: c}).command(1, "because the new binary was not ready within 7s", "--to", broken, "--timeout", "7s")
+	host.await(true, ask, "HTTP/1.1 503")
 }
 
 // checkConfined gets folders of the machine that the process must not have.

@@ -101,6 +101,9 @@ func New(cfg Config) *Sites {
 // Ready is closed once the first objects are in force.
 func (s *Sites) Ready() <-chan struct{} { return s.ready }
 
+// Serves waits for the process of sites, and reports whether it has all changes. It is true on a node without sites.
+func (s *Sites) Serves(ctx context.Context) bool { return s.process.flush(ctx) }
+
 // Run serves until ctx ends. Then it takes the node out of the statuses, stops accepting, and finishes open requests.
 func (s *Sites) Run(ctx context.Context) {
 	defer s.stop()
