@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,8 @@ import (
 
 const (
 	maxConnections = 50_000
+	// connectionMemory is the part of Go's memory limit that one connection stands for.
+	connectionMemory = 48 << 10
 	// drainGrace is how long idle connections survive a drain. A request that is already on its way gets an answer.
 	drainGrace = time.Second
 )
@@ -87,8 +90,9 @@ func newClients(log *slog.Logger) *clients {
 	}
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
-		c.limit = int(min(maxConnections, files.Cur/4)) // backends and pods need descriptors too
+		c.limit = int(min(maxConnections, files.Cur/4)) // backends need descriptors too
 	}
+	c.limit = int(min(int64(c.limit), debug.SetMemoryLimit(-1)/connectionMemory))
 	c.maxRequests = 2 * int64(c.limit)
 	return c
 }

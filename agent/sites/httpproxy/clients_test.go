@@ -1,8 +1,10 @@
 package httpproxy
 
 import (
+	"log/slog"
 	"net/http"
 	"net/netip"
+	"runtime/debug"
 	"testing"
 
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -49,4 +51,13 @@ func TestClientCannotNameItsOwnCertificate(t *testing.T) {
 	s.route(&routing.Rule{Backends: to("web")})
 	s.pods("web", echo(""))
 	s.get("/", "ssl-client-subject-dn: CN=admin", "ssl_client_verify: SUCCESS").want(200, "Got-Ssl-Client-Subject-Dn", "Got-Ssl_client_verify")
+}
+
+func TestTheLimitsFollowTheMemoryLimit(t *testing.T) {
+	before := debug.SetMemoryLimit(6 << 20)
+	c := newClients(slog.Default())
+	debug.SetMemoryLimit(before)
+	if c.limit != 128 || c.maxRequests != 256 {
+		t.Errorf("the limits are %d connections and %d requests", c.limit, c.maxRequests)
+	}
 }
