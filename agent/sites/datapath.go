@@ -51,7 +51,8 @@ func stateOf(in *input, table *routing.Table, refs references) siteprocess.State
 	}
 	for key := range refs.certificates {
 		if secret := secretOf(key); secret != nil {
-			s.Certificates[key] = siteprocess.KeyPair{Certificate: secret.Data[corev1.TLSCertKey], Key: secret.Data[corev1.TLSPrivateKeyKey]}
+			files := secret.Data
+			s.Certificates[key] = siteprocess.KeyPair{Certificate: files[corev1.TLSCertKey], Key: files[corev1.TLSPrivateKeyKey]}
 		}
 	}
 	for key := range refs.users {

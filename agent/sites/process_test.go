@@ -1,7 +1,6 @@
 package sites
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -99,7 +98,7 @@ func TestAccessLogAndMetricsReachTheAgent(t *testing.T) {
 		`kind="Ingress",method="GET",namespace="default",path="/",service="a",status="200"`
 	f.await(func() string {
 		w := httptest.NewRecorder()
-		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequestWithContext(context.Background(), http.MethodGet, "/", nil))
+		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
 		for _, want := range []string{
 			"# TYPE nginx_ingress_controller_requests counter", "nginx_ingress_controller_requests{" + route + "} 1",
 			"nginx_ingress_controller_request_duration_seconds_bucket{" + route + `,le="+Inf"} 1`,

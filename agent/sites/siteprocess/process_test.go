@@ -132,12 +132,15 @@ func (f *fixture) request(address string) (want func(status int)) {
 
 func TestTheChildHasOnlyWhatItNeeds(t *testing.T) {
 	testkit.WithoutRace(t)
-	backend := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) }))
+	backend := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusAccepted)
+	}))
 	defer backend.Close()
 	roots, zone := filepath.Join(t.TempDir(), "roots"), filepath.Join(t.TempDir(), "zone")
 	testkit.Must(t, os.WriteFile(roots, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: backend.Certificate().Raw}), 0o600))
 	// tzfile(5): the header counts one type and four letters. The type is an hour east of UTC.
-	testkit.Must(t, os.WriteFile(zone, []byte("TZif"+strings.Repeat("\x00", 35)+"\x01\x00\x00\x00\x04\x00\x00\x0e\x10\x00\x00ONE\x00"), 0o600))
+	tzif := "TZif" + strings.Repeat("\x00", 35) + "\x01\x00\x00\x00\x04\x00\x00\x0e\x10\x00\x00ONE\x00"
+	testkit.Must(t, os.WriteFile(zone, []byte(tzif), 0o600))
 	t.Setenv("SSL_CERT_FILE", roots)
 	t.Setenv("TZ", zone)
 	t.Setenv("HOLT_TOKEN", "planted")
@@ -156,7 +159,8 @@ func TestTheChildHasOnlyWhatItNeeds(t *testing.T) {
 	dir := fmt.Sprint("/proc/", pid)
 	for file, want := range map[string]string{"status": "\nSeccomp:\t2\n", "environ": "GOMEMLIMIT=50331648\x00", "comm": "holt-sites",
 		"cgroup": f.cgroup + "\n", "oom_score_adj": "0\n"} {
-		if text, err := os.ReadFile(dir + "/" + file); !strings.Contains(string(text), want) || strings.Contains(string(text), "planted") {
+		text, err := os.ReadFile(dir + "/" + file)
+		if !strings.Contains(string(text), want) || strings.Contains(string(text), "planted") {
 			t.Errorf("%s has %q, %v", file, text, err)
 		}
 	}
@@ -178,7 +182,8 @@ func TestClientsWaitForTheNextChild(t *testing.T) {
 	testkit.Must(t, err)
 	defer intercepted.Close()
 	f := newFixture(t, nil)
-	pid := f.serve(State{Table: tableOf(&routing.Rule{Status: http.StatusTeapot}, netip.MustParseAddrPort(intercepted.Addr().String()).Port())})
+	port := netip.MustParseAddrPort(intercepted.Addr().String()).Port()
+	pid := f.serve(State{Table: tableOf(&routing.Rule{Status: http.StatusTeapot}, port)})
 	testkit.Must(t, unix.Kill(pid, unix.SIGSTOP))
 	var info unix.Siginfo
 	testkit.Must(t, unix.Waitid(unix.P_PID, pid, &info, unix.WSTOPPED|unix.WNOWAIT, nil))

@@ -19,7 +19,8 @@ import (
 
 func TestAChildThatSendsNonsenseIsReplaced(t *testing.T) {
 	empty, _ := frame(report{})
-	for name, message := range map[string]string{"too long": "\xff\xff\xff\xff", "no CBOR": "\x00\x00\x00\x01\xff", "empty": string(empty)} {
+	messages := map[string]string{"too long": "\xff\xff\xff\xff", "no CBOR": "\x00\x00\x00\x01\xff", "empty": string(empty)}
+	for name, message := range messages {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, func(files Files) (Child, error) {
 				killed := make(chan struct{})
