@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"maps"
 	"slices"
@@ -14,7 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/sites/acmestate"
 	"github.com/holt-project/holt/server/sites/sitefeed"
 )
@@ -29,8 +30,8 @@ func certificateSecrets(in Input) []fsm.Key {
 		keys[fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}] = true
 	}
 	for _, source := range in.Sites {
-		source.Select(in.View, func(k fsm.Key) {
-			if s := get[*corev1.Secret](in.View, k.Resource, k.Namespace, k.Name); s != nil && s.Type == corev1.SecretTypeTLS {
+		source.Select(in.View, func(k fsm.Key, use feed.Use) {
+			if s := sitefeed.Secret(in.View, k.Namespace, k.Name); use&feed.Certificate != 0 && s != nil && s.Type == corev1.SecretTypeTLS {
 				add(k.Namespace, k.Name)
 			}
 		})
@@ -58,7 +59,7 @@ func checkCertificates(r *Report, in Input) {
 		r.add(Error, metav1.NamespaceSystem, object, "ACME is off: "+err.Error(), "kubectl edit "+object)
 	}
 	for _, key := range certificateSecrets(in) {
-		secret := get[*corev1.Secret](in.View, key.Resource, key.Namespace, key.Name)
+		secret := sitefeed.Secret(in.View, key.Namespace, key.Name)
 		leaf, c := certificateCause(secret, in.Now)
 		if secret == nil && !acmeOn {
 			c.reason += ", and ACME is off (docs/network/certificates.md)"
@@ -92,7 +93,7 @@ func certificateCause(s *corev1.Secret, now time.Time) (*x509.Certificate, cause
 	if s == nil {
 		return nil, cause{reason: "no certificate", stuck: true}
 	}
-	pair, err := tls.X509KeyPair(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
+	pair, err := routing.KeyPair(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
 	if err != nil {
 		return nil, cause{reason: "unusable certificate: " + strings.TrimPrefix(err.Error(), "tls: "), stuck: true}
 	}

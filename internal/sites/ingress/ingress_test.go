@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -66,8 +67,9 @@ func TestDocumentedAnnotationsAreRead(t *testing.T) {
 }
 
 func TestSecretsStayInTheirNamespace(t *testing.T) {
-	in := ingresstest.New("i", "tls a h", "auth-secret: default/b", "auth-tls-secret: other/c", "proxy-ssl-secret: d")
-	if got := Secrets(in); !slices.Equal(got, []string{"a", "b", "d"}) {
+	in := ingresstest.New("i", "tls a h", "auth-secret: default/b", "auth-tls-secret: other/c", "proxy-ssl-secret: d",
+		"auth-type: basic", "backend-protocol: HTTPS")
+	if got := slices.Sorted(maps.Keys(Secrets(in))); !slices.Equal(got, []string{"a", "b", "d"}) {
 		t.Error(got)
 	}
 }

@@ -52,7 +52,7 @@ func (s *site) readTraffic() {
 func (s *site) readBackend(cas CAs) {
 	a := &s.notes
 	s.backend.Weight = 1
-	verify := cmp.Or(a.text("proxy-ssl-verify"), "off") != "off"
+	verify := verifiesBackend(a)
 	tls := &routing.BackendTLS{ServerName: a.text("proxy-ssl-name"), SkipVerify: !verify}
 	if secret := s.secret("proxy-ssl-secret"); secret != "" {
 		tls.ClientCertificate, tls.CAs = s.ingress.Namespace+"/"+secret, s.authorities(cas, secret)
@@ -72,6 +72,8 @@ func (s *site) readBackend(cas CAs) {
 		a.ignore("backend-protocol", "write HTTP, HTTPS, GRPC or GRPCS")
 	}
 }
+
+func verifiesBackend(a *annotations) bool { return cmp.Or(a.text("proxy-ssl-verify"), "off") != "off" }
 
 func readPath(a *annotations, name string) string {
 	value := a.text(name)

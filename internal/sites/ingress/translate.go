@@ -4,16 +4,18 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 // UsersKey is the key of the htpasswd file in a Secret.
-const UsersKey = "auth"
+const UsersKey = feed.UsersKey
 
 // CAs returns CAsOf a Secret.
 type CAs func(namespace, secret string) string
@@ -21,22 +23,30 @@ type CAs func(namespace, secret string) string
 // CAsOf returns the trusted certificates of a Secret, which may be nil. A Secret with a revocation list gives no
 // certificates, because the list would not be checked.
 func CAsOf(s *corev1.Secret) string {
-	if s == nil || len(s.Data["ca.crl"]) > 0 {
+	if s == nil || len(s.Data[feed.RevocationsKey]) > 0 {
 		return ""
 	}
-	return string(s.Data["ca.crt"])
+	return string(s.Data[feed.AuthorityKey])
 }
 
-// Secrets returns the names of the Secrets in its namespace that an Ingress needs.
-func Secrets(in *networkingv1.Ingress) []string {
-	var names []string
+// Secrets returns the Secrets in its namespace that an Ingress uses, by name. An annotation without effect uses no Secret.
+func Secrets(in *networkingv1.Ingress) map[string]feed.Use {
+	uses, a := map[string]feed.Use{}, annotations{values: in.Annotations}
 	for _, entry := range in.Spec.TLS {
-		names = append(names, entry.SecretName)
+		uses[entry.SecretName] |= feed.Certificate
 	}
-	for _, annotation := range []string{nginxPrefix + "auth-secret", nginxPrefix + "auth-tls-secret", nginxPrefix + "proxy-ssl-secret"} {
-		names = append(names, secretName(in, in.Annotations[annotation]))
+	use := func(annotation string, purpose feed.Use, used bool) {
+		if used {
+			uses[secretName(in, a.text(annotation))] |= purpose
+		}
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+	protocol := strings.ToUpper(a.text("backend-protocol"))
+	use("auth-secret", feed.Users, a.text("auth-type") == "basic")
+	use("auth-tls-secret", feed.Authority, a.text("auth-tls-verify-client") != "off")
+	use("proxy-ssl-secret", feed.Certificate, protocol == "HTTPS" || protocol == "GRPCS")
+	use("proxy-ssl-secret", feed.Authority, verifiesBackend(&a))
+	delete(uses, "")
+	return uses
 }
 
 // Check returns the first problems that an Ingress has by itself.

@@ -4,7 +4,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
@@ -46,7 +46,7 @@ func readCertificate(o *fsm.Object) (c certificate, writable bool) {
 	if sum != fingerprint(o.Key, chain) || s.Annotations["cert-manager.io/certificate-name"] != "" {
 		return c, false
 	}
-	if pair, err := tls.X509KeyPair(chain, key); err == nil {
+	if pair, err := routing.KeyPair(chain, key); err == nil {
 		c = certificate{pair.Leaf, string(key), sum, s.Annotations[directoryAnnotation]}
 	}
 	return c, true

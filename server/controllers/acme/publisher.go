@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
+	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/sites/acmestate"
 	"github.com/holt-project/holt/server/sites/sitefeed"
@@ -33,7 +34,9 @@ var errNoNode = obstacle{"NoServingNode", "No node serves sites, so no node can 
 
 // ChallengeFeed sends the challenges to the nodes that serve sites.
 func ChallengeFeed() sitefeed.Source {
-	return sitefeed.Source{Select: func(_ fsm.View, add func(fsm.Key)) { add(acmestate.SystemKey(acmechallenge.SecretName)) }}
+	return sitefeed.Source{Select: func(_ fsm.View, add sitefeed.Add) {
+		add(acmestate.SystemKey(acmechallenge.SecretName), feed.Whole)
+	}}
 }
 
 // publisher keeps the Secret from which nodes answer challenges. An entry has the name of its order's record.

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 const (
@@ -82,7 +83,7 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, taken func(host 
 	exclude := func(reason, format string, args ...any) {
 		w.excluded = cmp.Or(w.excluded, obstacle{reason, fmt.Sprintf(format, args...)})
 	}
-	reserved := w.secret == acmestate.SystemKey(r.Secret) && (strings.HasPrefix(r.Secret, "holt-") || r.Secret == acmechallenge.SecretName)
+	reserved := sitefeed.Reserved(w.secret) || w.secret == acmestate.SystemKey(acmechallenge.SecretName)
 	if reserved || len(validation.IsDNS1123Subdomain(r.Secret)) > 0 {
 		exclude("InvalidSecretName", "The Secret's name is invalid or reserved. Choose another name.")
 		return

@@ -181,7 +181,11 @@ func TestOlderDefinitionCausesNoEndlessWrites(t *testing.T) {
 func TestAgentsAndACMEGetOnlyPermittedSecrets(t *testing.T) {
 	f := newFixture(t)
 	selected := func() (keys []fsm.Key) {
-		f.reader.Feed().Select(f.c.Store.View(), func(k fsm.Key) { keys = append(keys, k) })
+		f.reader.Feed().Select(f.c.Store.View(), func(k fsm.Key, use feed.Use) {
+			if keys = append(keys, k); k.Resource == secrets && use != feed.Certificate {
+				t.Errorf("agents get more than the certificate of %v", k)
+			}
+		})
 		return keys
 	}
 	const listener = ", listeners: [{name: l, port: 443, protocol: HTTPS, hostname: x.test, tls: {certificateRefs: "

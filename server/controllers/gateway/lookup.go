@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
 const (
@@ -57,12 +58,13 @@ func (l *lookup) ConfigMap(name types.NamespacedName) *corev1.ConfigMap {
 }
 
 func (l *lookup) Certificate(name types.NamespacedName) error {
-	s := get[*corev1.Secret](l, keyOf(secrets, name))
+	l.read[keyOf(secrets, name)] = true
+	s := sitefeed.Secret(l.view, name.Namespace, name.Name)
 	switch {
 	case l.checked == nil:
 		return nil
 	case s == nil:
-		return errors.New("it does not exist")
+		return errors.New("it does not exist, or is a credential of the cluster")
 	}
 	err, known := l.before[s]
 	if !known {

@@ -21,3 +21,14 @@ func TestCertificateWithAByteOrderMarkIsValid(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestASecretOfTheClusterIsNoCertificate(t *testing.T) {
+	c, secret := controllertest.New(t), ingresstest.Certificate(t, "holt-front-proxy", "example.com")
+	secret.Namespace = "kube-system"
+	c.Put(secret)
+	look := newLookup(c.Store.View())
+	look.checked = map[*corev1.Secret]error{}
+	if look.Certificate(nameOf(secret)) == nil {
+		t.Error("a Gateway may use the Secret")
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -28,26 +29,33 @@ func (r *Reader) follow(look *lookup, ingresses []*networkingv1.Ingress) (gatewa
 
 // Feed selects Holt's Gateways, their routes and policies, and the objects that these may refer to.
 func (r *Reader) Feed() sitefeed.Source {
-	return sitefeed.Source{Resources: resources(), Select: func(v fsm.View, add func(fsm.Key)) {
+	return sitefeed.Source{Resources: resources(), Select: func(v fsm.View, add sitefeed.Add) {
 		look := newLookup(v)
 		o, res := r.follow(look, nil)
 		for _, class := range o.Classes {
-			add(keyOf(gateway.Classes, nameOf(class)))
+			add(keyOf(gateway.Classes, nameOf(class)), feed.Whole)
 		}
 		for _, grant := range o.Grants {
-			add(keyOf(gateway.Grants, nameOf(grant)))
+			add(keyOf(gateway.Grants, nameOf(grant)), feed.Whole)
 		}
 		for name := range res.Gateways {
-			add(keyOf(gateway.Gateways, name))
+			add(keyOf(gateway.Gateways, name), feed.Whole)
 		}
 		for key := range res.Routes {
-			add(fsm.Key(key))
+			add(fsm.Key(key), feed.Whole)
 		}
 		for name := range res.Policies {
-			add(keyOf(gateway.Policies, name))
+			add(keyOf(gateway.Policies, name), feed.Whole)
 		}
 		for key := range look.read {
-			add(key)
+			switch key.Resource {
+			case secrets:
+				add(key, feed.Certificate)
+			case configMaps:
+				add(key, feed.Authority)
+			default:
+				add(key, feed.Whole)
+			}
 		}
 	}}
 }

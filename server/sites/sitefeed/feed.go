@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -22,8 +24,16 @@ type Source struct {
 	// Resources names the resources that Select reads. Select runs again when one of them changes.
 	Resources []string
 	// Select is pure. An added key is followed whatever its resource is, also if its object does not exist yet.
-	Select func(v fsm.View, add func(fsm.Key))
+	Select func(v fsm.View, add Add)
 }
+
+// Add selects an object. Of a Secret or a ConfigMap, the nodes get only the keys that the use needs.
+type Add func(fsm.Key, feed.Use)
+
+// selection has all uses of each selected object.
+type selection map[fsm.Key]feed.Use
+
+func (s selection) add(k fsm.Key, use feed.Use) { s[k] |= use }
 
 // Feed follows the store and streams the selected objects.
 type Feed struct {
@@ -35,13 +45,13 @@ type Feed struct {
 
 	// Only Run uses these.
 	sources []Source
-	keys    [][]fsm.Key          // of each source
+	keys    []selection          // of each source
 	stamps  map[string]fsm.Stamp // of each resource that the current state depends on
 }
 
 // New makes a feed. linearize returns once the store has all committed writes.
 func New(store *fsm.Store, linearize func(context.Context) error, sources []Source, log *slog.Logger) *Feed {
-	f := &Feed{store: store, linearize: linearize, log: log, sources: sources, keys: make([][]fsm.Key, len(sources)),
+	f := &Feed{store: store, linearize: linearize, log: log, sources: sources, keys: make([]selection, len(sources)),
 		refresh: make(chan chan struct{})}
 	f.current.Store(&state{objects: &objectSet{}, replaced: make(chan struct{})})
 	return f
@@ -99,19 +109,23 @@ func (f *Feed) update(v fsm.View) bool {
 		}
 		return some
 	}
+	keys, ingresses := make(selection, len(f.current.Load().objects.entries)), false
 	for i, s := range f.sources {
 		if changed(s.Resources...) || f.stamps == nil {
-			f.keys[i] = nil
-			s.Select(v, func(k fsm.Key) { f.keys[i] = append(f.keys[i], k) })
+			f.keys[i] = selection{}
+			s.Select(v, f.keys[i].add)
+		}
+		for k, use := range f.keys[i] {
+			keys.add(k, use)
+			ingresses = ingresses || k.Resource == ingress.Resource
 		}
 	}
 	old, next := f.current.Load(), &state{revision: v.Revision(), replaced: make(chan struct{})}
-	keys := slices.Concat(f.keys...)
 	if len(keys) > 0 {
 		settings := Settings(v)
-		keys = append(keys, SettingsKey)
-		if c := settings.DefaultCertificate; c.Name != "" {
-			keys = append(keys, fsm.Key{Resource: "secrets", Namespace: c.Namespace, Name: c.Name})
+		keys.add(SettingsKey, feed.Whole)
+		if c := settings.DefaultCertificate; c.Name != "" && ingresses {
+			keys.add(fsm.Key{Resource: "secrets", Namespace: c.Namespace, Name: c.Name}, feed.Certificate)
 		}
 		if !settings.Nodes.Empty() {
 			changed("nodes")

@@ -1,20 +1,20 @@
 package sitefeed
 
 import (
-	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
 // IngressSource selects Holt's own Ingresses and the Secrets that they name.
 func IngressSource() Source {
-	return Source{Resources: []string{ingress.Resource, ingress.ClassResource}, Select: func(v fsm.View, add func(fsm.Key)) {
+	return Source{Resources: []string{ingress.Resource, ingress.ClassResource}, Select: func(v fsm.View, add Add) {
 		for _, in := range Ingresses(v) {
-			add(fsm.Key{Resource: ingress.Resource, Namespace: in.Namespace, Name: in.Name})
-			for _, name := range ingress.Secrets(in) {
-				add(fsm.Key{Resource: "secrets", Namespace: in.Namespace, Name: name})
+			add(fsm.Key{Resource: ingress.Resource, Namespace: in.Namespace, Name: in.Name}, feed.Whole)
+			for name, use := range ingress.Secrets(in) {
+				add(fsm.Key{Resource: "secrets", Namespace: in.Namespace, Name: name}, use)
 			}
 		}
 	}}
@@ -47,12 +47,4 @@ func IngressTLS(v fsm.View) []ingress.TLS { return ingress.TLSOf(Ingresses(v)) }
 // CAs reads trusted certificates from the view's Secrets.
 func CAs(v fsm.View) ingress.CAs {
 	return func(namespace, name string) string { return ingress.CAsOf(Secret(v, namespace, name)) }
-}
-
-// Secret returns a Secret that a site may use, or nil.
-func Secret(v fsm.View, namespace, name string) *corev1.Secret {
-	if s := get[*corev1.Secret](v, fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}); s != nil && !withheld(s) {
-		return s
-	}
-	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -31,28 +30,26 @@ type objectSet struct {
 type entry struct {
 	line []byte
 	sum  digest
-	// stored is the last object that gave this line. It is the only field that changes, and only Run uses it.
+	// stored and use are the last that gave this line. They are the only fields that change, and only Run uses them.
 	stored *fsm.Object
+	use    feed.Use
 }
 
 // next returns the set of the keys' objects, which is s if no line has changed.
-func (s *objectSet) next(v fsm.View, keys []fsm.Key, changed func(resource string) bool, log *slog.Logger) *objectSet {
+func (s *objectSet) next(v fsm.View, keys selection, changed func(resource string) bool, log *slog.Logger) *objectSet {
 	next := &objectSet{entries: make(map[fsm.Key]*entry, len(keys))}
 	sums := make([][]byte, 0, len(keys))
 	remaining := 0 // keys of s
-	for _, k := range keys {
+	for k, use := range keys {
 		old := s.entries[k]
 		e := old
-		if next.entries[k] != nil {
-			continue
-		}
-		if changed(k.Resource) || e == nil {
+		if changed(k.Resource) || e == nil || e.use != use {
 			o, ok := v.Get(k)
-			if !ok || withheld(o.Value) {
+			if !ok || withheld(o) {
 				continue
 			}
 			var err error
-			if e, err = entryOf(o, e); err != nil {
+			if e, err = entryOf(o, use, e); err != nil {
 				log.Error("an object of a site could not be encoded", "key", k.String(), "error", err)
 				continue
 			}
@@ -104,31 +101,31 @@ func (s *objectSet) diff(old *objectSet) [][]byte {
 }
 
 // entryOf encodes an object. It returns old, which may be nil, if that has the same line.
-func entryOf(o *fsm.Object, old *entry) (*entry, error) {
-	if old != nil && old.stored == o {
+func entryOf(o *fsm.Object, use feed.Use, old *entry) (*entry, error) {
+	if old != nil && old.stored == o && old.use == use {
 		return old, nil
 	}
-	raw, err := json.Marshal(trimmed(o.Value))
+	raw, err := json.Marshal(trimmed(o.Value, use))
 	if err != nil {
 		return nil, err
 	}
 	line := encodeLine(feed.Line{Resource: o.Resource, Namespace: o.Namespace, Name: o.Name, Object: raw})
 	if old != nil && bytes.Equal(old.line, line) {
-		old.stored = o
+		old.stored, old.use = o, use
 		return old, nil
 	}
-	return &entry{line: line, sum: sha256.Sum256(line), stored: o}, nil
-}
-
-// withheld reports whether the object is a credential of the cluster itself. No site may name these.
-func withheld(obj fsm.Value) bool {
-	s, ok := obj.(*corev1.Secret)
-	return ok && (strings.HasPrefix(string(s.Type), "holt.dev/") || s.Type == corev1.SecretTypeServiceAccountToken ||
-		s.Type == corev1.SecretTypeBootstrapToken || s.Namespace == metav1.NamespaceSystem && strings.HasPrefix(s.Name, "holt-"))
+	return &entry{line: line, sum: sha256.Sum256(line), stored: o, use: use}, nil
 }
 
 // trimmed returns a copy without the parts that agents do not read.
-func trimmed(stored fsm.Value) fsm.Value {
+func trimmed(stored fsm.Value, use feed.Use) fsm.Value {
+	name := metav1.ObjectMeta{Namespace: stored.GetNamespace(), Name: stored.GetName()}
+	switch obj := stored.(type) {
+	case *corev1.Secret:
+		return &corev1.Secret{ObjectMeta: name, Data: usedKeys(obj.Data, use)}
+	case *corev1.ConfigMap:
+		return &corev1.ConfigMap{ObjectMeta: name, Data: usedKeys(obj.Data, use)}
+	}
 	obj := stored.DeepCopyObject().(fsm.Value)
 	obj.SetManagedFields(nil)
 	annotations := maps.Clone(obj.GetAnnotations())
