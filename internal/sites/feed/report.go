@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/sites/external"
 )
 
 // ReportAnnotation holds a Node's Report as JSON. A node without sites does not have it.
@@ -19,6 +21,8 @@ type Report struct {
 	OwnAddresses bool `json:"ownAddresses,omitempty"`
 	// Leaving is set by an agent that is about to stop.
 	Leaving bool `json:"leaving,omitempty"`
+	// External is what the node has learnt about the hosts of ExternalNames and auth-urls.
+	External external.Findings `json:"external,omitzero"`
 }
 
 // ReportOf returns the node's report. A missing or malformed report is empty.

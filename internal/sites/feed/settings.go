@@ -20,6 +20,9 @@ const (
 	SettingsName      = "holt-sites"
 )
 
+// PrivateBackendsKey is the key of Settings.PrivateBackends.
+const PrivateBackendsKey = "private-backends"
+
 // Settings hold for all sites of a cluster.
 type Settings struct {
 	// Nodes selects the nodes that serve sites.
@@ -28,6 +31,8 @@ type Settings struct {
 	ProxyProtocol []netip.Prefix
 	// TrustedProxies are the peers whose X-Forwarded headers count.
 	TrustedProxies []netip.Prefix
+	// PrivateBackends are the private ranges to which an ExternalName or an auth-url may lead.
+	PrivateBackends []netip.Prefix
 	// AccessLog is the format, or "" for no log.
 	AccessLog string
 	Compress  bool
@@ -64,6 +69,8 @@ func (s *Settings) set(key, value string) (err error) {
 		s.ProxyProtocol, err = ParseRanges(value)
 	case "trusted-proxies":
 		s.TrustedProxies, err = ParseRanges(value)
+	case PrivateBackendsKey:
+		s.PrivateBackends, err = ParseRanges(value)
 	case "access-log":
 		if !slices.Contains([]string{"", "combined", "common", "ingress-nginx", "json"}, value) {
 			return fmt.Errorf("%q is not combined, common, ingress-nginx or json", value)
@@ -80,7 +87,7 @@ func (s *Settings) set(key, value string) (err error) {
 		}
 		s.DefaultCertificate = types.NamespacedName{Namespace: namespace, Name: name}
 	default:
-		return errors.New("the keys are node-selector, proxy-protocol, trusted-proxies, access-log, compress and default-certificate")
+		return errors.New("the keys are node-selector, proxy-protocol, trusted-proxies, private-backends, access-log, compress and default-certificate")
 	}
 	return err
 }

@@ -19,6 +19,7 @@ const (
 	SecretIgnored     = "SecretIgnored"
 	HostTaken         = "HostTaken"
 	PathNotServed     = "PathNotServed"
+	AddressRefused    = "AddressRefused"
 )
 
 // Problem is a part of an Ingress that is not served as it is written.

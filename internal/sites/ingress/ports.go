@@ -1,11 +1,14 @@
 package ingress
 
 import (
+	"cmp"
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/sites/external"
 )
 
 // ServicePort finds a TCP port of a Service by its number or name. "" is the first port. A Service of the type
@@ -18,6 +21,16 @@ func ServicePort(s *corev1.Service, port string) (corev1.ServicePort, bool) {
 	}
 	number, err := strconv.ParseUint(port, 10, 16)
 	return corev1.ServicePort{Port: int32(number)}, err == nil && s.Spec.Type == corev1.ServiceTypeExternalName
+}
+
+// ExternalTarget returns the host behind a port of a Service, if that has the type ExternalName. The Service may be nil.
+func ExternalTarget(s *corev1.Service, port string) (t external.Target, ok bool) {
+	if s == nil || s.Spec.Type != corev1.ServiceTypeExternalName {
+		return t, false
+	}
+	p, ok := ServicePort(s, port)
+	return external.Target{Namespace: s.Namespace, Kind: external.Name, Host: s.Spec.ExternalName,
+		Port: uint16(cmp.Or(p.TargetPort.IntVal, p.Port))}, ok
 }
 
 // TargetPort returns the number that a Service's port has in a slice, or 0.
