@@ -1,12 +1,10 @@
 package sites
 
 import (
-	"cmp"
-	"context"
 	"net/netip"
 	"slices"
+	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
@@ -18,48 +16,54 @@ import (
 
 // endpoints keeps the addresses of the table's backends current. A change of a Service costs only that Service's work.
 type endpoints struct {
-	feed    *servicefeed.Feed
-	guard   Guard
-	set     func(routing.EndpointsKey, []netip.AddrPort)
-	resolve func(name string) context.CancelFunc
-	used    map[types.NamespacedName]*usedService
+	feed      *servicefeed.Feed
+	externals *externals
+	set       func(routing.EndpointsKey, []netip.AddrPort)
+	used      map[types.NamespacedName][]string // the ports of each Service
+	started   bool
 }
 
-type usedService struct {
-	ports []string
-	// These are set for a Service of the type ExternalName.
-	external resolution
-	cancel   context.CancelFunc
-}
-
-func newEndpoints(feed *servicefeed.Feed, guard Guard, set func(routing.EndpointsKey, []netip.AddrPort), resolve func(string) context.CancelFunc) *endpoints {
-	return &endpoints{feed, guard, set, resolve, map[types.NamespacedName]*usedService{}}
+func newEndpoints(feed *servicefeed.Feed, x *externals, set func(routing.EndpointsKey, []netip.AddrPort)) *endpoints {
+	return &endpoints{feed: feed, externals: x, set: set, used: map[types.NamespacedName][]string{}}
 }
 
 func (e *endpoints) add(keys map[routing.EndpointsKey]bool) {
 	for key := range keys {
 		name := types.NamespacedName{Namespace: key.Namespace, Name: key.Service}
-		if e.used[name] == nil {
-			e.used[name] = &usedService{}
+		if !slices.Contains(e.used[name], key.Port) {
+			e.used[name] = append(e.used[name], key.Port)
+			e.refresh(name, key.Port)
 		}
-		if u := e.used[name]; !slices.Contains(u.ports, key.Port) {
-			u.ports = append(u.ports, key.Port)
-			e.refresh(name, u, key.Port)
+	}
+	if !e.started {
+		e.started = true
+		e.awaitExternal()
+	}
+}
+
+// awaitExternal gives the ExternalNames of the first table their addresses. Otherwise the requests that have waited for a
+// starting agent would get 503.
+func (e *endpoints) awaitExternal() {
+	for timeout := time.After(firstAnswersWait); !e.updateExternal(); {
+		select {
+		case <-e.externals.changed:
+		case <-timeout:
+			return
 		}
 	}
 }
 
 func (e *endpoints) keepOnly(keys map[routing.EndpointsKey]bool) {
-	for name, u := range e.used {
-		u.ports = slices.DeleteFunc(u.ports, func(port string) bool {
+	for name, ports := range e.used {
+		e.used[name] = slices.DeleteFunc(ports, func(port string) bool {
 			key := keyOf(name, port)
 			if !keys[key] {
+				e.externals.forget(key)
 				e.set(key, nil)
 			}
 			return !keys[key]
 		})
-		if len(u.ports) == 0 {
-			e.followName(u, "")
+		if len(e.used[name]) == 0 {
 			delete(e.used, name)
 		}
 	}
@@ -71,47 +75,33 @@ func keyOf(name types.NamespacedName, port string) routing.EndpointsKey {
 
 func (e *endpoints) update(changed []servicefeed.Entry) {
 	for _, entry := range changed {
-		if u := e.used[entry.Name]; u != nil {
-			e.refresh(entry.Name, u, u.ports...)
-		}
+		e.refresh(entry.Name, e.used[entry.Name]...)
 	}
 }
 
-func (e *endpoints) setResolved(r resolution) {
-	for name, u := range e.used {
-		if u.external.name == r.name {
-			u.external = r
-			e.refresh(name, u, u.ports...)
-		}
+// updateExternal sets the addresses of ExternalNames that have changed. It reports whether all names have an answer.
+func (e *endpoints) updateExternal() (complete bool) {
+	changed, complete := e.externals.takeChanged()
+	for key, addrs := range changed {
+		e.set(key, addrs)
 	}
+	return complete
 }
 
-func (e *endpoints) refresh(name types.NamespacedName, u *usedService, ports ...string) {
-	entry, external := e.feed.Get(name), ""
-	if s := entry.Service; s != nil && s.Spec.Type == corev1.ServiceTypeExternalName {
-		external = s.Spec.ExternalName
-	}
-	e.followName(u, external)
+func (e *endpoints) refresh(name types.NamespacedName, ports ...string) {
 	for _, port := range ports {
-		e.set(keyOf(name, port), e.addresses(entry, u.external, port))
-	}
-}
-
-// followName resolves the name from now on. "" ends that.
-func (e *endpoints) followName(u *usedService, name string) {
-	if u.external.name == name {
-		return
-	}
-	if u.cancel != nil {
-		u.cancel()
-	}
-	if u.external, u.cancel = (resolution{name: name}), nil; name != "" {
-		u.cancel = e.resolve(name)
+		key, entry := keyOf(name, port), e.feed.Get(name)
+		if target, ok := ingress.ExternalTarget(entry.Service, port); ok {
+			e.set(key, e.externals.follow(key, target))
+		} else {
+			e.externals.forget(key)
+			e.set(key, e.addresses(entry, port))
+		}
 	}
 }
 
 // addresses returns the ready endpoints of a port, or else the terminating endpoints that still serve.
-func (e *endpoints) addresses(entry servicefeed.Entry, external resolution, portName string) []netip.AddrPort {
+func (e *endpoints) addresses(entry servicefeed.Entry, portName string) []netip.AddrPort {
 	if entry.Service == nil {
 		return nil
 	}
@@ -120,16 +110,10 @@ func (e *endpoints) addresses(entry servicefeed.Entry, external resolution, port
 		return nil
 	}
 	var ready, terminating []netip.AddrPort
-	if external.name != "" {
-		for _, addr := range external.addrs {
-			ready = append(ready, netip.AddrPortFrom(addr, uint16(cmp.Or(port.TargetPort.IntVal, port.Port))))
-		}
-		return ready
-	}
 	for _, slice := range entry.Slices {
 		number := ingress.TargetPort(slice, port)
 		for i := range slice.Endpoints {
-			addr, allowed := e.guard.endpoint(entry.Name, &slice.Endpoints[i])
+			addr, allowed := e.externals.cfg.Guard.endpoint(entry.Name, &slice.Endpoints[i])
 			switch c := slice.Endpoints[i].Conditions; {
 			case !allowed, number == 0:
 			case ptr.Deref(c.Ready, true):

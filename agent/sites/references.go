@@ -33,34 +33,13 @@ func (r references) addCertificates(keys ...string) {
 }
 
 func (r references) addRule(rule *routing.Rule) {
-	for i := range rule.Backends {
-		r.addBackend(&rule.Backends[i])
-	}
-	r.addMirrors(rule.Filters.Mirrors)
 	if rule.BasicAuth != nil {
 		r.users[rule.BasicAuth.Users] = true
 	}
-	if rule.ExternalAuth != nil && rule.ExternalAuth.Backend != nil {
-		r.addBackend(rule.ExternalAuth.Backend)
-	}
-	if rule.ErrorPages != nil {
-		r.addBackend(&rule.ErrorPages.Backend)
-	}
-}
-
-func (r references) addBackend(b *routing.Backend) {
-	if b.Invalid {
-		return
-	}
-	r.endpoints[b.Endpoints] = true
-	r.addMirrors(b.Filters.Mirrors)
-	if b.TLS != nil {
-		r.addCertificates(b.TLS.ClientCertificate)
-	}
-}
-
-func (r references) addMirrors(mirrors []routing.Mirror) {
-	for i := range mirrors {
-		r.addBackend(&mirrors[i].Backend)
-	}
+	rule.EachBackend(func(b *routing.Backend) {
+		r.endpoints[b.Endpoints] = true
+		if b.TLS != nil {
+			r.addCertificates(b.TLS.ClientCertificate)
+		}
+	})
 }

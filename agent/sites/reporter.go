@@ -4,13 +4,17 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"reflect"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
@@ -27,6 +31,8 @@ type reporter struct {
 	log    *slog.Logger
 	report atomic.Pointer[feed.Report]
 	wake   chan struct{}
+	// findings are added to the report.
+	findings atomic.Pointer[external.Findings]
 }
 
 func newReporter(cfg Config) *reporter {
@@ -35,11 +41,25 @@ func newReporter(cfg Config) *reporter {
 
 func (r *reporter) set(report feed.Report) {
 	if old := r.report.Swap(&report); old == nil || old.String() != report.String() {
-		select {
-		case r.wake <- struct{}{}:
-		default:
-		}
+		signal(r.wake)
 	}
+}
+
+// setFindings reports whether the findings have changed. The next retry of run writes them.
+func (r *reporter) setFindings(f external.Findings) bool {
+	return !reflect.DeepEqual(f, ptr.Deref(r.findings.Swap(&f), external.Findings{}))
+}
+
+// isOpen reports whether sites have the port of this node.
+func (r *reporter) isOpen(port uint16) bool {
+	report := r.report.Load()
+	return report != nil && slices.Contains(report.Ports, port)
+}
+
+func (r *reporter) text() string {
+	report := *r.report.Load()
+	report.External = ptr.Deref(r.findings.Load(), external.Findings{})
+	return report.String()
 }
 
 // run also restores the report of a Node that was registered anew.
@@ -53,7 +73,7 @@ func (r *reporter) run(ctx context.Context) {
 			return
 		}
 		again = time.After(retryInterval)
-		switch text, node := r.report.Load().String(), r.node(); {
+		switch text, node := r.text(), r.node(); {
 		case node == nil:
 		case text != written || text != node.Annotations[feed.ReportAnnotation]: // the cached Node may lack the last write
 			r.write(ctx, text, reportTimeout)

@@ -65,10 +65,11 @@ type Config struct {
 
 // Sites serves the sites of a node.
 type Sites struct {
-	cfg      Config
-	process  process
-	progress progress
-	reporter *reporter
+	cfg       Config
+	process   process
+	progress  progress
+	reporter  *reporter
+	externals *externals
 	// restarted gets a value when a process has begun to serve, or has ended.
 	restarted chan struct{}
 
@@ -77,24 +78,18 @@ type Sites struct {
 	ports    *portSockets
 	dataPath *dataPath
 	services chan []servicefeed.Entry
-	resolved chan resolution
 	ready    chan struct{}
 	wg       sync.WaitGroup
 }
 
 // New opens nothing yet.
 func New(cfg Config) *Sites {
-	s := &Sites{cfg: cfg, reporter: newReporter(cfg), services: make(chan []servicefeed.Entry), resolved: make(chan resolution)}
+	s := &Sites{cfg: cfg, reporter: newReporter(cfg), services: make(chan []servicefeed.Entry)}
+	s.externals = newExternals(cfg, s.reporter)
 	s.ready = make(chan struct{})
 	s.sources, s.ports, s.restarted = newSources(), newPorts(cfg, &s.process), make(chan struct{}, 1)
 	s.process.cfg = siteprocess.Config{Launch: cfg.Launch, Permits: cfg.Permits, Warn: cfg.Warn, AccessLog: cfg.AccessLog, Log: cfg.Log,
-		DialExternal: s.cfg.Guard.externalDialer(s.cfg.Dial),
-		Changed: func() {
-			select {
-			case s.restarted <- struct{}{}:
-			default:
-			}
-		}}
+		DialExternal: s.externals.dial, Changed: func() { signal(s.restarted) }}
 	return s
 }
 
@@ -110,6 +105,7 @@ func (s *Sites) Run(ctx context.Context) {
 	batches := make(chan feed.Batch, 16)
 	s.wg.Go(func() { follow(ctx, s.cfg.API, batches, s.cfg.Log) })
 	s.wg.Go(func() { s.reporter.run(ctx) })
+	s.wg.Go(func() { s.externals.run(ctx) })
 	markReady := sync.OnceFunc(func() { close(s.ready) })
 	var retry <-chan time.Time
 	var revision uint64
@@ -139,8 +135,8 @@ func (s *Sites) Run(ctx context.Context) {
 			if s.ports.noteServices(entries) {
 				s.reporter.set(s.ports.sync())
 			}
-		case r := <-s.resolved:
-			s.dataPath.endpoints.setResolved(r)
+		case <-s.externals.changed:
+			s.dataPath.endpoints.updateExternal()
 		case <-retry:
 			retry = nil
 			s.reporter.set(s.ports.sync())
@@ -175,6 +171,7 @@ func (s *Sites) update(ctx context.Context) bool {
 	for _, add := range s.sources {
 		add(in, table)
 	}
+	s.externals.configure(in, table)
 	if s.dataPath == nil && len(table.Listeners) > 0 && !s.start(ctx) {
 		return false
 	}
@@ -208,12 +205,7 @@ func (s *Sites) start(ctx context.Context) bool {
 		case <-ctx.Done():
 		}
 	}
-	resolve := func(name string) context.CancelFunc {
-		ctx, cancel := context.WithCancel(ctx)
-		s.wg.Go(func() { keepResolving(ctx, name, s.cfg.Guard, s.resolved, s.cfg.Log) })
-		return cancel
-	}
-	s.dataPath = &dataPath{&s.process, newEndpoints(s.cfg.Services, s.cfg.Guard, s.process.setEndpoints, resolve)}
+	s.dataPath = &dataPath{&s.process, newEndpoints(s.cfg.Services, s.externals, s.process.setEndpoints)}
 	return ctx.Err() == nil
 }
 

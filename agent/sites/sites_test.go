@@ -65,15 +65,12 @@ func TestEndpointsAreFollowed(t *testing.T) {
 // The guard is only asked here. Nothing is dialled.
 func TestGuard(t *testing.T) {
 	g := testGuard()
-	for address, want := range map[string]struct{ endpoint, name, site bool }{
-		"198.51.100.1": {true, true, true}, "10.42.0.1": {endpoint: true}, nodeAddr: {site: true},
-		"10.43.0.1": {}, "::ffff:10.43.0.1": {}, "127.0.0.1": {}, "::1": {}, "::ffff:127.0.0.1": {}, "0.0.0.0": {}, "169.254.0.7": {}, "fe80::7": {}, "x": {},
+	for address, want := range map[string]bool{
+		"198.51.100.1": true, "10.42.0.1": true, nodeAddr: false, "10.43.0.1": false, "::ffff:10.43.0.1": false, "127.0.0.1": false,
+		"::1": false, "::ffff:127.0.0.1": false, "0.0.0.0": false, "169.254.0.7": false, "fe80::7": false, "x": false,
 	} {
-		_, endpoint := g.endpoint(types.NamespacedName{}, &discoveryv1.Endpoint{Addresses: []string{address}})
-		name, _ := g.resolve(t.Context(), address+".test", false)
-		site, _ := g.resolve(t.Context(), address+".test", true)
-		if endpoint != want.endpoint || (name != nil) != want.name || (site != nil) != want.site {
-			t.Errorf("%s: %v, %v, %v, want %+v", address, endpoint, name, site, want)
+		if _, got := g.endpoint(types.NamespacedName{}, &discoveryv1.Endpoint{Addresses: []string{address}}); got != want {
+			t.Errorf("an endpoint at %s: %v", address, got)
 		}
 	}
 }

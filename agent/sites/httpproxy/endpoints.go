@@ -21,7 +21,12 @@ const (
 	connectTimeout = 5 * time.Second
 	avoidFor       = 5 * time.Second // an endpoint that could not be reached is the last choice for this long
 	maxExternals   = 1024            // external names with pooled connections
+	// externalLifetime is how long the connections to an external name are used. Only a new connection is checked.
+	externalLifetime = time.Minute
 )
+
+// externalKey keeps the connections of namespaces apart, because they may dial different addresses.
+type externalKey struct{ namespace, address string }
 
 // endpoints holds the destinations of all backends.
 type endpoints struct {
@@ -29,7 +34,7 @@ type endpoints struct {
 	services registry[routing.EndpointsKey, *service]
 
 	mu        sync.Mutex // also serialises changes of services
-	externals map[string]*endpoint
+	externals map[externalKey]*endpoint
 	retired   map[routing.EndpointsKey]*time.Timer
 }
 
@@ -47,6 +52,9 @@ type endpoint struct {
 	unlist  context.CancelFunc
 	retryAt atomic.Int64 // in Unix nanoseconds; zero while the endpoint is reachable
 	pool    pool
+	// These are set for an external name.
+	namespace string
+	expires   time.Time
 }
 
 func (s *endpoints) newEndpoint(address string, addr netip.AddrPort, key routing.EndpointsKey) *endpoint {
@@ -132,24 +140,28 @@ func (s *endpoints) forgetExternals() {
 	for _, e := range s.externals {
 		e.pool.close()
 	}
-	s.externals = map[string]*endpoint{}
+	s.externals = map[externalKey]*endpoint{}
 }
 
-func (s *endpoints) external(address string) *endpoint {
+func (s *endpoints) external(key externalKey) *endpoint {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.externals[address] == nil {
-		if s.externals == nil || len(s.externals) >= maxExternals {
-			s.forgetExternals()
-		}
-		s.externals[address] = s.newEndpoint(address, netip.AddrPort{}, routing.EndpointsKey{})
+	switch e := s.externals[key]; {
+	case e != nil && time.Now().Before(e.expires):
+		return e
+	case e != nil:
+		e.pool.close()
+	case s.externals == nil || len(s.externals) >= maxExternals:
+		s.forgetExternals()
 	}
-	return s.externals[address]
+	e := s.newEndpoint(key.address, netip.AddrPort{}, routing.EndpointsKey{})
+	e.namespace, e.expires, s.externals[key] = key.namespace, time.Now().Add(externalLifetime), e
+	return e
 }
 
 // pick returns the next endpoint that was not tried, or nil.
 func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
-	if b.external != "" {
+	if b.external.address != "" {
 		if len(tried) > 0 {
 			return nil
 		}
@@ -207,16 +219,19 @@ type connectError struct{ error }
 
 func (e connectError) Unwrap() error { return e.error }
 
+func (e *endpoint) dial(ctx context.Context) (net.Conn, error) {
+	if e.addr.IsValid() {
+		return e.config.Dial(ctx, "tcp", e.address)
+	}
+	return e.config.DialExternal(ctx, e.namespace, e.address)
+}
+
 // connect dials the endpoint, with TLS if config is set. It gives up when the endpoint is removed.
 func (e *endpoint) connect(parent context.Context, timeout time.Duration, config *tls.Config, protocols ...string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(parent, cmp.Or(timeout, connectTimeout))
 	defer cancel()
 	defer context.AfterFunc(e.listed, cancel)()
-	dial := e.config.Dial
-	if !e.addr.IsValid() {
-		dial = e.config.DialExternal
-	}
-	conn, err := dial(ctx, "tcp", e.address)
+	conn, err := e.dial(ctx)
 	if err != nil {
 		if parent.Err() == nil {
 			e.avoid()

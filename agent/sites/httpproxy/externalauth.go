@@ -75,7 +75,8 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 		}
 		o.method, o.host, o.target = cmp.Or(spec.Method, http.MethodGet), u.Host, u.RequestURI()
 		if spec.Backend == nil {
-			b = &backend{spec: b.spec, external: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), strconv.Itoa(int(usualPort(u.Scheme)))))}
+			address := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), strconv.Itoa(int(usualPort(u.Scheme)))))
+			b = &backend{spec: b.spec, external: externalKey{r.route.rule.spec.Source.Namespace, address}}
 		}
 		if u.Scheme == "https" && b.tls == nil {
 			b = &backend{spec: b.spec, external: b.external, tls: &tls.Config{ServerName: u.Hostname()}, tlsID: "https://" + u.Hostname()}

@@ -28,8 +28,9 @@ type Config struct {
 
 	// Dial connects to endpoints. The caller of SetEndpoints leaves forbidden addresses out.
 	Dial dialFunc
-	// DialExternal connects to the URLs of external authentication. It must refuse forbidden addresses. The default refuses all.
-	DialExternal dialFunc
+	// DialExternal connects to the URLs of a namespace's external authentication. It must refuse forbidden addresses. The
+	// default refuses all.
+	DialExternal func(ctx context.Context, namespace, address string) (net.Conn, error)
 
 	// HTTPChallenge answers ACME's HTTP-01. A request for an unknown token is routed as usual.
 	HTTPChallenge func(host, token string) (keyAuthorization string, ok bool)

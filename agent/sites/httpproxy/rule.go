@@ -34,8 +34,8 @@ type backend struct {
 	spec     *routing.Backend
 	filters  *filters
 	tls      *tls.Config
-	external string // "name:port", which is dialled instead of the endpoints
-	tlsID    string // equal for backends that may share connections
+	external externalKey // if set, it is dialled instead of the endpoints
+	tlsID    string      // equal for backends that may share connections
 }
 
 // ruleCompiler remembers the first invalid setting of a rule.

@@ -1,0 +1,229 @@
+package sites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/sites/external"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	// findingsInterval is the least time between two changes of the findings, because every agent watches the Nodes.
+	findingsInterval = 5 * time.Second
+	// firstAnswersWait bounds how long the first table waits for the addresses of its ExternalNames.
+	firstAnswersWait = time.Second
+	minReviewPause   = 2 * time.Millisecond
+)
+
+// externals follows the hosts of ExternalNames and auth-urls. It keeps their allowed addresses current, and reports the
+// hosts that it refuses. It does nothing until a site names such a host.
+type externals struct {
+	cfg      Config
+	reporter *reporter
+	guard    *externalGuard
+	// changed gets a value when takeChanged has keys.
+	changed chan struct{}
+	wake    chan struct{}
+
+	mu       sync.Mutex
+	backends map[routing.EndpointsKey]*externalBackend
+	others   map[external.Target]bool // the auth-urls, and the pending targets of the record
+	lookups  lookups
+}
+
+// externalBackend is a port of an ExternalName Service.
+type externalBackend struct {
+	target external.Target
+	addrs  []netip.AddrPort
+	// judged is set once addrs are the result of an answer, and changed until the proxy has them.
+	judged, changed bool
+}
+
+func newExternals(cfg Config, r *reporter) *externals {
+	x := &externals{cfg: cfg, reporter: r, guard: newExternalGuard(cfg), changed: make(chan struct{}, 1), wake: make(chan struct{}, 1),
+		backends: map[routing.EndpointsKey]*externalBackend{}}
+	x.lookups = lookups{lookup: cfg.Guard.Lookup, log: cfg.Log, answered: func() { signal(x.wake) }}
+	return x
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// configure takes the feed's settings and record, and a new table.
+func (x *externals) configure(in *input, t *routing.Table) {
+	record, err := external.ParseRecord(feed.Get[corev1.ConfigMap](in.objects, "configmaps", external.RecordNamespace, external.RecordName))
+	if err != nil {
+		x.cfg.Log.Warn("some kept hosts of sites are ignored", "error", err)
+	}
+	x.guard.configure(in.settings.PrivateBackends, record, t)
+	others := map[external.Target]bool{}
+	for host, rule := range routing.Rules(t.Listeners) {
+		if target, ok := external.OfURL(rule, host); ok {
+			others[target] = true
+		}
+	}
+	if record != nil {
+		for target := range record.Kept {
+			if record.Pending(target) {
+				others[target] = true
+			}
+		}
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.backends)+len(x.others)+len(others) > 0 {
+		signal(x.wake)
+	}
+	x.others = others
+}
+
+// follow makes a key stand for a target, and returns the addresses that are known so far.
+func (x *externals) follow(key routing.EndpointsKey, t external.Target) []netip.AddrPort {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if b := x.backends[key]; b == nil || b.target != t {
+		x.backends[key] = &externalBackend{target: t}
+		signal(x.wake)
+	}
+	return x.backends[key].addrs
+}
+
+// forget ends follow.
+func (x *externals) forget(key routing.EndpointsKey) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.backends[key] != nil {
+		delete(x.backends, key)
+		signal(x.wake)
+	}
+}
+
+// takeChanged returns the addresses that have changed since the last call. It also reports whether all keys have an answer.
+func (x *externals) takeChanged() (changed map[routing.EndpointsKey][]netip.AddrPort, complete bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	changed, complete = map[routing.EndpointsKey][]netip.AddrPort{}, true
+	for key, b := range x.backends {
+		if b.changed {
+			changed[key], b.changed = b.addrs, false
+		}
+		complete = complete && b.judged
+	}
+	return changed, complete
+}
+
+// run reviews the targets after each change and each lookup, until ctx ends. It takes at most a tenth of a processor.
+func (x *externals) run(ctx context.Context) {
+	defer x.lookups.wg.Wait()
+	select {
+	case <-x.wake:
+	case <-ctx.Done():
+		return
+	}
+	x.lookups.wg.Go(func() { x.guard.followCluster(ctx, func() { signal(x.wake) }) })
+	var nextFindings time.Time
+	for x.guard.await(ctx) == nil && ctx.Err() == nil {
+		began := time.Now()
+		findings := x.review(ctx)
+		var again <-chan time.Time
+		if wait := time.Until(nextFindings); wait > 0 {
+			again = time.After(wait)
+		} else if x.reporter.setFindings(findings) {
+			nextFindings = time.Now().Add(findingsInterval)
+		}
+		sleep.For(ctx, max(minReviewPause, 9*time.Since(began)))
+		select {
+		case <-x.wake:
+		case <-again:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// review starts and stops lookups, and judges their latest answers.
+func (x *externals) review(ctx context.Context) (f external.Findings) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	targets := map[external.Target]bool{}
+	maps.Copy(targets, x.others)
+	for _, b := range x.backends {
+		targets[b.target] = true
+	}
+	decisions, refused, resolved := map[external.Target]decision{}, []external.Target{}, []external.Target{}
+	for t, addrs := range x.lookups.update(ctx, targets) {
+		d := x.guard.decide(t, addrs, x.guard.wantedPort(t.Port))
+		if decisions[t] = d; len(d.allowed) == 0 && len(addrs) > 0 {
+			refused = append(refused, t)
+		}
+		if d.pending {
+			resolved = append(resolved, t)
+		}
+	}
+	for _, b := range x.backends {
+		d, known := decisions[b.target]
+		if addrs := oneFamily(d.allowed); known && (!b.judged || !slices.Equal(addrs, b.addrs)) {
+			b.addrs, b.judged, b.changed = addrs, true, true
+			signal(x.changed)
+		}
+	}
+	for _, t := range external.First(external.MaxFindings, slices.Values(refused)) {
+		f.Refused = append(f.Refused, decisions[t].refusal)
+	}
+	for _, t := range external.First(external.MaxFindings, slices.Values(resolved)) {
+		private := slices.SortedFunc(slices.Values(decisions[t].private), netip.Addr.Compare)
+		f.Resolved = append(f.Resolved, external.Answer{Target: t, Addresses: private[:min(len(private), external.MaxKeptAddresses)]})
+	}
+	return f
+}
+
+// oneFamily returns the sorted addresses of the first address's family. The resolver puts a family first that this machine
+// can reach.
+func oneFamily(addrs []netip.AddrPort) []netip.AddrPort {
+	same := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return a.Addr().Is4() != addrs[0].Addr().Is4() })
+	slices.SortFunc(same, netip.AddrPort.Compare)
+	return same
+}
+
+// dial connects to the host of a namespace's auth-url. It looks the host up itself, and dials only addresses that it has judged.
+func (x *externals) dial(ctx context.Context, namespace, address string) (net.Conn, error) {
+	t, ok := external.NewTarget(namespace, external.AuthURL, address)
+	if !ok {
+		return nil, fmt.Errorf("%q is not a host with a port", address)
+	}
+	if err := x.guard.await(ctx); err != nil {
+		return nil, err
+	}
+	addrs, err := x.cfg.Guard.Lookup(ctx, "ip", t.Host)
+	if err != nil {
+		return nil, err
+	}
+	d := x.guard.decide(t, addrs, x.reporter.isOpen(t.Port))
+	if len(d.allowed) == 0 {
+		return nil, fmt.Errorf("%s has only addresses that sites may not dial (%v): see holt why for the Ingress", address, addrs)
+	}
+	var errs error
+	for _, to := range d.allowed {
+		conn, err := x.cfg.Dial(ctx, "tcp", to.String())
+		if err == nil {
+			return conn, nil
+		}
+		errs = errors.Join(errs, err)
+	}
+	return nil, errs
+}

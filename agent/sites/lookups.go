@@ -1,0 +1,110 @@
+package sites
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holt-project/holt/internal/sites/external"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	// resolveInterval is how often a host is looked up. A namespace with many hosts gets lookupPause for each host instead.
+	resolveInterval = 10 * time.Second
+	lookupPause     = 50 * time.Millisecond
+	// parallelLookups bounds the sockets that the hosts of one namespace hold.
+	parallelLookups = 64
+	// maxAddresses bounds the addresses of one host.
+	maxAddresses = 256
+	// maxFailures is the number of failed lookups after which a host that never had an answer counts as missing.
+	maxFailures = 30
+)
+
+// lookups resolves hosts in the background. One goroutine calls update.
+type lookups struct {
+	lookup   func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	log      *slog.Logger
+	answered func()
+
+	running    map[external.Target]*lookup
+	namespaces map[string]*lookupShare
+	wg         sync.WaitGroup
+}
+
+type lookup struct {
+	cancel context.CancelFunc
+	addrs  atomic.Pointer[[]netip.Addr] // nil until the first answer
+}
+
+// lookupShare paces the lookups of a namespace.
+type lookupShare struct {
+	hosts     atomic.Int64
+	semaphore chan struct{}
+}
+
+// update resolves these targets from now on. It returns the addresses of the targets that have an answer.
+func (ls *lookups) update(ctx context.Context, targets map[external.Target]bool) map[external.Target][]netip.Addr {
+	if ls.running == nil {
+		ls.running, ls.namespaces = map[external.Target]*lookup{}, map[string]*lookupShare{}
+	}
+	for t := range targets {
+		if ls.running[t] == nil {
+			ls.start(ctx, t)
+		}
+	}
+	answers := map[external.Target][]netip.Addr{}
+	for t, l := range ls.running {
+		if !targets[t] {
+			l.cancel()
+			if delete(ls.running, t); ls.namespaces[t.Namespace].hosts.Add(-1) == 0 {
+				delete(ls.namespaces, t.Namespace)
+			}
+		} else if addrs := l.addrs.Load(); addrs != nil {
+			answers[t] = *addrs
+		}
+	}
+	return answers
+}
+
+func (ls *lookups) start(ctx context.Context, t external.Target) {
+	if ls.namespaces[t.Namespace] == nil {
+		ls.namespaces[t.Namespace] = &lookupShare{semaphore: make(chan struct{}, parallelLookups)}
+	}
+	l, share := new(lookup), ls.namespaces[t.Namespace]
+	share.hosts.Add(1)
+	ctx, l.cancel = context.WithCancel(ctx)
+	ls.running[t] = l
+	ls.wg.Go(func() { ls.keepResolving(ctx, t.Host, l, share) })
+}
+
+// keepResolving keeps the last addresses while the name server is down.
+func (ls *lookups) keepResolving(ctx context.Context, host string, l *lookup, share *lookupShare) {
+	for failures := 0; ; sleep.For(ctx, max(resolveInterval, time.Duration(share.hosts.Load())*lookupPause)) {
+		select {
+		case share.semaphore <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		addrs, err := ls.lookup(ctx, "ip", host)
+		<-share.semaphore
+		if ctx.Err() != nil {
+			return
+		}
+		if failures++; err == nil {
+			failures = 0
+		} else if failures == 1 {
+			ls.log.Warn("an external host of a site has no address", "name", host, "error", err)
+		}
+		dnsErr, ok := errors.AsType[*net.DNSError](err)
+		if !ok || dnsErr.IsNotFound || failures >= maxFailures && l.addrs.Load() == nil {
+			l.addrs.Store(new(addrs[:min(len(addrs), maxAddresses)]))
+		}
+		ls.answered()
+	}
+}
