@@ -97,7 +97,7 @@ type Input struct {
 func Build(in Input) *Report {
 	r := &Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers, Problems: []Problem{}}
 	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkWorkloads, checkLoadBalancers, checkSites,
-		checkCertificates, checkBackups, checkKeys, checkDeletions} {
+		checkKeptHosts, checkCertificates, checkBackups, checkKeys, checkDeletions} {
 		r.listed = map[Severity]int{}
 		check(r, in)
 	}

@@ -16,6 +16,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/kinds"
@@ -48,9 +50,14 @@ func checkSites(r *Report, in Input) {
 		}
 	}
 	classes, claims := sitefeed.IngressClasses(v), ingress.ClaimsOf(sitefeed.Ingresses(v))
+	refusals := sitefeed.Refusals(v, func() *ingress.Result {
+		return new(ingress.Translator).Translate(sitefeed.Ingresses(v), sitefeed.CAs(v))
+	})
 	for site := range list[*networkingv1.Ingress](v, ingress.Resource) {
 		hasClass := get[*networkingv1.IngressClass](v, ingress.ClassResource, "", ingress.ClassOf(site)) != nil
-		if classes.Serves(site) {
+		if refused := refusals[fsm.Key{Resource: ingress.Resource, Namespace: site.Namespace, Name: site.Name}]; len(refused) > 0 {
+			note("ingress", site, refused[0].Message, "holt why")
+		} else if classes.Serves(site) {
 			note("ingress", site, ingressReason(v, site, claims), "holt why")
 		} else if !hasClass && len(site.Status.LoadBalancer.Ingress) == 0 {
 			note("ingress", site, "no class serves it", "holt why")
@@ -70,6 +77,25 @@ func checkSites(r *Report, in Input) {
 		if len(reasons) > 0 {
 			r.add(Warning, "", "node/"+n.Name, strings.Join(reasons, "; "), "ss -ltnp   # on "+n.Name)
 		}
+	}
+}
+
+// checkKeptHosts names the private hosts that sites reach only because they did before an upgrade.
+func checkKeptHosts(r *Report, in Input) {
+	record := sitefeed.Record(in.View)
+	if record == nil {
+		return
+	}
+	const object = "configmap/" + external.RecordName
+	for _, t := range slices.SortedFunc(maps.Keys(record.Kept), external.Target.Compare) {
+		reason := fmt.Sprintf("the %s %s of the namespace %s still reaches the private address %s, as before the upgrade: "+
+			"list the address under %s in the ConfigMap %s, or drop the host's line",
+			t.Kind, t.Address(), t.Namespace, dualstack.Addrs(record.Kept[t]), feed.PrivateBackendsKey, feed.SettingsName)
+		if record.Pending(t) {
+			reason = fmt.Sprintf("the %s %s of the namespace %s may reach any private address until all serving nodes have looked it up: "+
+				"upgrade their agents, or drop the host's line", t.Kind, t.Address(), t.Namespace)
+		}
+		r.add(Warning, external.RecordNamespace, object, reason, "kubectl edit "+object)
 	}
 }
 

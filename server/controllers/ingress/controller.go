@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/sites/sitefeed"
@@ -40,7 +41,8 @@ type HostClaims struct {
 	List      func(fsm.View) []ingress.Claim
 }
 
-func translate(t *ingress.Translator, v fsm.View, others []HostClaims) *ingress.Result {
+// problemsOf returns the problems of the translation, after the refusals of the nodes.
+func problemsOf(t *ingress.Translator, v fsm.View, others []HostClaims) map[*networkingv1.Ingress][]ingress.Problem {
 	all := sitefeed.Ingresses(v)
 	var claims []ingress.Claim
 	for _, o := range others {
@@ -48,7 +50,13 @@ func translate(t *ingress.Translator, v fsm.View, others []HostClaims) *ingress.
 			claims = append(claims, o.List(v)...)
 		}
 	}
-	return t.Translate(all, sitefeed.CAs(v), claims...)
+	r := t.Translate(all, sitefeed.CAs(v), claims...)
+	for key, refusals := range sitefeed.Refusals(v, func() *ingress.Result { return r }) {
+		o, _ := v.Get(key) // the translation has it from the view
+		in := o.Value.(*networkingv1.Ingress)
+		r.Problems[in] = append(refusals, r.Problems[in]...)
+	}
+	return r.Problems
 }
 
 // memory is the controller's state within a term.
@@ -67,7 +75,12 @@ func New(others ...HostClaims) controllers.Controller {
 			ingress.Resource:      always(statusKey, problemsKey),
 			ingress.ClassResource: always(classKey, statusKey, problemsKey),
 			"namespaces":          always(classKey), // a cluster without classes has to be planned too
-			"nodes":               always(statusKey),
+			"nodes": func(_ fsm.View, o *fsm.Object) []fsm.Key {
+				if len(feed.ReportOf(o.Value.(*corev1.Node)).External.Refused) > 0 {
+					return []fsm.Key{statusKey, problemsKey}
+				}
+				return []fsm.Key{statusKey}
+			},
 			"configmaps": func(_ fsm.View, o *fsm.Object) []fsm.Key {
 				if o.Key != sitefeed.SettingsKey {
 					return nil
@@ -186,7 +199,7 @@ func setAddresses(p *controllers.Plan, in *networkingv1.Ingress, addresses []str
 // planProblems records each problem once.
 func (m *memory) planProblems(v fsm.View, others []HostClaims) (p controllers.Plan) {
 	all, before := sitefeed.Ingresses(v), m.reported
-	problems := translate(&m.translator, v, others).Problems
+	problems := problemsOf(&m.translator, v, others)
 	m.reported = map[types.UID][]ingress.Problem{}
 	for _, in := range all {
 		for _, problem := range problems[in][:min(len(problems[in]), maxEvents)] {

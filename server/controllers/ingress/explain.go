@@ -55,7 +55,7 @@ func Explain(v fsm.View, in *networkingv1.Ingress, now time.Time, others ...Host
 		return e
 	}
 	e.Hosts, e.Port = ingress.Hosts(in), portOf(in)
-	for _, p := range translate(&ingress.Translator{}, v, others).Problems[in] {
+	for _, p := range problemsOf(&ingress.Translator{}, v, others)[in] {
 		e.Add("routes", "%s", p.Message)
 	}
 	seen := map[routing.EndpointsKey]bool{}

@@ -154,3 +154,27 @@ func TestExplainACanary(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestARefusedHostGetsAnEventAndAnExplanation(t *testing.T) {
+	c := ct.New(t)
+	loop := c.Loop(New())
+	c.Create(NewClass(true), ingresstest.New("i", "Prefix h.example/ nas"), ingresstest.New("bystander", "Prefix g.example/ a"))
+	c.Put(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "nas"},
+		Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "nas.lan"}})
+	c.Settle(nil, loop)
+	for number := range 2 {
+		c.Put(node(number, `{"ports":[80],"external":{"refused":[`+
+			`{"namespace":"default","kind":"ExternalName","host":"nas.lan","port":80,"address":"192.168.1.5","private":true}]}}`))
+		c.Settle(nil, loop)
+	}
+	const want = "the ExternalName nas.lan:80 is refused, because 192.168.1.5 is a private address: " +
+		"an administrator can list it under private-backends in the ConfigMap kube-system/holt-sites"
+	if e := ct.List[*corev1.Event](c); len(e) != 1 || e[0].Count > 1 || e[0].InvolvedObject.Name != "i" || e[0].Message != want {
+		t.Errorf("%v", e)
+	}
+	v := c.Store.View()
+	o, _ := v.Get(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "i"})
+	if got := Explain(v, o.Value.(*networkingv1.Ingress), time.Now()).Findings; len(got) != 1 || got[0].Message != want {
+		t.Error(got)
+	}
+}

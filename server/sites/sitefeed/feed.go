@@ -124,6 +124,7 @@ func (f *Feed) update(v fsm.View) bool {
 	if len(keys) > 0 {
 		settings := Settings(v)
 		keys.add(SettingsKey, feed.Whole)
+		keys.add(RecordKey, feed.Whole)
 		if c := settings.DefaultCertificate; c.Name != "" && ingresses {
 			keys.add(fsm.Key{Resource: "secrets", Namespace: c.Namespace, Name: c.Name}, feed.Certificate)
 		}

@@ -1,0 +1,32 @@
+package externalhosts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/sites/external"
+	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/sites/sitefeed"
+)
+
+// Admission is the step that keeps the record valid, and refuses its deletion. Without the record nodes allow all private
+// addresses, and the next record would keep the hosts that namespaces have named since the upgrade.
+func Admission(_ context.Context, a *admission.Attributes) error {
+	if key := sitefeed.RecordKey; a.Kind.StoredAs() != key.Resource || a.Namespace != key.Namespace || a.Name != key.Name {
+		return nil
+	}
+	if a.Operation == admission.Delete {
+		return a.Forbid(fmt.Errorf("the nodes need it: to drop hosts, remove their lines from the key %s", external.KeptKey))
+	}
+	c := a.Object.(*corev1.ConfigMap)
+	if c.Immutable != nil && *c.Immutable {
+		return a.Forbid(errors.New("the leader updates it: remove the field immutable"))
+	}
+	if _, err := external.ParseRecord(c); err != nil {
+		return a.Forbid(err)
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package externalhosts
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sites/external"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/sites/sitefeed"
+)
+
+// serversInterval is how often the servers' addresses are read, which are not in the store.
+const serversInterval = 5 * time.Second
+
+// Config has the inputs besides the store.
+type Config struct {
+	// Servers returns the addresses of all members, and the virtual IP.
+	Servers func() []netip.Addr
+	// SitesOff is set if the cluster serves no sites, and so has no hosts to keep.
+	SitesOff bool
+}
+
+// New returns the controller.
+func New(cfg Config) controllers.Controller {
+	record := []fsm.Key{sitefeed.RecordKey}
+	recordIf := func(dirty func(*fsm.Object) bool) func(fsm.View, *fsm.Object) []fsm.Key {
+		return func(_ fsm.View, o *fsm.Object) []fsm.Key {
+			if dirty(o) {
+				return record
+			}
+			return nil
+		}
+	}
+	return controllers.Controller{
+		Name: "external-hosts",
+		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
+			"namespaces": recordIf(func(*fsm.Object) bool { return true }), // also starts a cluster without a record
+			"configmaps": recordIf(func(o *fsm.Object) bool { return o.Key == sitefeed.RecordKey || o.Key == sitefeed.SettingsKey }),
+			"nodes":      recordIf(func(o *fsm.Object) bool { return len(feed.ReportOf(o.Value.(*corev1.Node)).External.Resolved) > 0 }),
+		},
+		Plan: cfg.plan,
+	}
+}
+
+func (cfg Config) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan) {
+	p.At(now.Add(serversInterval))
+	next := external.Record{Servers: slices.Compact(slices.SortedFunc(slices.Values(cfg.Servers()), netip.Addr.Compare))}
+	o, exists := v.Get(key)
+	if !exists {
+		if !cfg.SitesOff {
+			next.Kept = servedTargets(v)
+		}
+		p.Create(key.Resource, next.ConfigMap())
+		return p
+	}
+	next.Kept = stillKept(v, sitefeed.Record(v))
+	stored := o.Value.(*corev1.ConfigMap)
+	if data := next.ConfigMap().Data; !maps.Equal(stored.Data, data) {
+		stored = stored.DeepCopy()
+		stored.Data = data
+		p.Update(key.Resource, stored)
+	}
+	return p
+}
+
+// servedTargets returns the targets of all Ingresses as pending. Only nodes can look them up, because their resolvers count.
+func servedTargets(v fsm.View) map[external.Target][]netip.Addr {
+	targets := sitefeed.Targets(v, new(ingress.Translator).Translate(sitefeed.Ingresses(v), sitefeed.CAs(v)))
+	kept := map[external.Target][]netip.Addr{}
+	for _, t := range external.First(external.MaxKept, maps.Keys(targets)) {
+		kept[t] = nil
+	}
+	return kept
+}
+
+// stillKept fixes the addresses of the pending targets that all serving nodes have answered. It leaves out the addresses
+// that the settings list, and the targets of deleted namespaces.
+func stillKept(v fsm.View, r *external.Record) map[external.Target][]netip.Addr {
+	if len(r.Kept) == 0 {
+		return nil
+	}
+	kept, answers, listed := map[external.Target][]netip.Addr{}, completeAnswers(v), sitefeed.Settings(v).PrivateBackends
+	for t, addrs := range r.Kept {
+		if _, exists := v.Get(fsm.Key{Resource: "namespaces", Name: t.Namespace}); !exists {
+			continue
+		}
+		if r.Pending(t) {
+			var complete bool
+			if addrs, complete = answers[t]; !complete {
+				kept[t] = nil
+				continue
+			}
+		}
+		addrs = slices.Compact(slices.SortedFunc(slices.Values(addrs), netip.Addr.Compare))
+		addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return !a.IsValid() || a.Zone() != "" || external.Listed(listed, a) })
+		if len(addrs) > 0 {
+			kept[t] = addrs[:min(len(addrs), external.MaxKeptAddresses)]
+		}
+	}
+	return kept
+}
+
+// completeAnswers joins the answers for the targets that every serving node has looked up. An old agent answers nothing.
+func completeAnswers(v fsm.View) map[external.Target][]netip.Addr {
+	nodes := sitefeed.Serving(v)
+	addrs, answered := map[external.Target][]netip.Addr{}, map[external.Target]int{}
+	for i, n := range nodes {
+		for _, a := range feed.ReportOf(n).External.Resolved {
+			if answered[a.Target] == i {
+				addrs[a.Target], answered[a.Target] = append(addrs[a.Target], a.Addresses...), i+1
+			}
+		}
+	}
+	maps.DeleteFunc(addrs, func(t external.Target, _ []netip.Addr) bool { return answered[t] < len(nodes) })
+	return addrs
+}

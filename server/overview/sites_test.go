@@ -1,0 +1,27 @@
+package overview
+
+import (
+	"testing"
+
+	"github.com/holt-project/holt/internal/sites/external"
+)
+
+func TestKeptHostsAreNamed(t *testing.T) {
+	c, record := cluster(t), external.Record{}.ConfigMap()
+	c.Put(record)
+	wantProblems(t, input(c))
+	record.Data[external.KeptKey] = "shop ExternalName nas.lan:80 192.168.1.5\nshop auth-url sso.lan:443"
+	c.Put(record)
+	const object = "warning configmap/holt-sites-external: "
+	wantProblems(t, input(c), object+"the ExternalName nas.lan:80 of the namespace shop still reaches the private address 192.168.1.5, "+
+		"as before the upgrade: list the address under private-backends in the ConfigMap holt-sites, or drop the host's line "+
+		"$ kubectl edit configmap/holt-sites-external -n kube-system",
+		object+"the auth-url sso.lan:443 of the namespace shop may reach any private address until")
+}
+
+func TestARefusedHostIsAnError(t *testing.T) {
+	c := cluster(t, site+", "+hasAddress, `services web spec: {type: ExternalName, externalName: lb.lan}`,
+		`nodes n2 metadata: {annotations: {holt.dev/sites: '{"external":{"refused":[{"namespace":"default","kind":"ExternalName",`+
+			`"host":"lb.lan","port":80,"address":"192.0.2.50"}]}}'}}, status: {`+isReady+`}`)
+	wantProblems(t, input(c), "error ingress/web: the ExternalName lb.lan:80 is refused, because 192.0.2.50 belongs to the cluster")
+}
