@@ -21,6 +21,7 @@ type Schema struct {
 	shared    map[string]IndexFunc
 	maxState  int64
 	essential Essential // may be nil
+	amounts   Amounts   // may be nil
 }
 
 // MaxState is the bound of a schema's state that is not given another: about 2 GiB of encoded objects.

@@ -15,6 +15,7 @@ import (
 type state struct {
 	objects  *iradix.Tree[*Object] // by objectKey
 	indexes  *iradix.Tree[*Object] // by indexKey
+	sums     *iradix.Tree[int64]   // by sumKey
 	revision uint64
 	index    uint64 // raft index of the last applied entry
 	size     int64  // the footprints of all objects
@@ -24,7 +25,7 @@ type state struct {
 }
 
 func emptyState() *state {
-	return &state{objects: iradix.New[*Object](), indexes: iradix.New[*Object]()}
+	return &state{objects: iradix.New[*Object](), indexes: iradix.New[*Object](), sums: iradix.New[int64]()}
 }
 
 // checksum is the xor of the hashes of all objects and outcomes, so that it can be kept up to date change by change.
@@ -73,6 +74,8 @@ type txn struct {
 	cache    *encodingCache
 	objects  *iradix.Txn[*Object]
 	indexes  *iradix.Txn[*Object]
+	sums     *iradix.Txn[int64]
+	counted  map[sumKey]int64 // the changes that sums lacks; nil if none
 	revision uint64
 	index    uint64 // of the entry that is applied
 	size     int64
@@ -88,7 +91,7 @@ type txn struct {
 func (s *state) txn(schema *Schema, cache *encodingCache, index uint64) *txn {
 	return &txn{
 		schema: schema, cache: cache, objects: s.objects.Txn(), indexes: s.indexes.Txn(), revision: s.revision, index: index,
-		size: s.size, sum: s.sum, outcomes: s.outcomes, staged: s.staged,
+		sums: s.sums.Txn(), size: s.size, sum: s.sum, outcomes: s.outcomes, staged: s.staged,
 	}
 }
 
@@ -101,9 +104,10 @@ func (t *txn) commit() (next *state, forgotten []Outcome) {
 	for _, o := range forgotten {
 		t.sum.toggleOutcome(o)
 	}
+	t.commitSums()
 	return &state{
 		objects: t.objects.Commit(), indexes: t.indexes.Commit(), revision: t.revision, index: t.index, size: t.size,
-		outcomes: outcomes, sum: t.sum, staged: t.staged,
+		sums: t.sums.Commit(), outcomes: outcomes, sum: t.sum, staged: t.staged,
 	}, forgotten
 }
 
@@ -113,10 +117,12 @@ func (t *txn) put(old, o *Object) {
 		t.unindex(old)
 		t.sum.toggleObject(old)
 		t.size -= old.footprint()
+		t.count(old, -1)
 	}
 	t.objects.Insert(objectKey(o.Key), o)
 	t.sum.toggleObject(o)
 	t.size += o.footprint()
+	t.count(o, 1)
 	t.eachIndex(o, func(key []byte) { t.indexes.Insert(key, o) })
 }
 
@@ -124,6 +130,7 @@ func (t *txn) remove(old *Object) {
 	t.unindex(old)
 	t.sum.toggleObject(old)
 	t.size -= old.footprint()
+	t.count(old, -1)
 	t.objects.Delete(objectKey(old.Key))
 }
 

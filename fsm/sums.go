@@ -1,0 +1,52 @@
+package fsm
+
+// Amounts calls add with each amount that an object contributes to a named sum of its namespace. size is the length of the
+// object's encoding. It must be a pure function.
+type Amounts func(resource string, v any, size int, add func(sum string, amount int64))
+
+// Summing returns the schema with sums for each namespace. Like the indexes, the sums are derived from the objects. They do
+// not affect Apply, the digest or the snapshots, so servers may differ in them.
+func (s *Schema) Summing(amounts Amounts) *Schema {
+	summing := *s
+	summing.amounts = amounts
+	return &summing
+}
+
+// Sum returns one sum of a namespace's objects. It reads no object.
+func (v View) Sum(namespace, sum string) int64 {
+	total, _ := v.s.sums.Get(sumKey{namespace, sum}.bytes())
+	return total
+}
+
+type sumKey struct{ namespace, sum string }
+
+func (k sumKey) bytes() []byte { return []byte(k.namespace + "\x00" + k.sum) }
+
+// count adds the object's amounts with the sign, which is 1 or -1.
+func (t *txn) count(o *Object, sign int64) {
+	if t.schema.amounts == nil || o.Namespace == "" {
+		return
+	}
+	if t.counted == nil {
+		t.counted = map[sumKey]int64{}
+	}
+	t.schema.amounts(o.Resource, o.Value, len(o.Raw), func(sum string, amount int64) {
+		t.counted[sumKey{o.Namespace, sum}] += sign * amount
+	})
+}
+
+// commitSums changes each sum once for the whole entry. A sum of zero has no key, so a deleted namespace leaves nothing behind.
+func (t *txn) commitSums() {
+	for k, change := range t.counted {
+		if change == 0 {
+			continue
+		}
+		key := k.bytes()
+		if total, _ := t.sums.Get(key); total+change == 0 {
+			t.sums.Delete(key)
+		} else {
+			t.sums.Insert(key, total+change)
+		}
+	}
+	clear(t.counted)
+}
