@@ -72,6 +72,7 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 			Log: cfg.Log}),
 		Final: []admission.Step{
 			admission.AfterWebhooks(store, admission.NamespaceLifecycle(store, log)),
+			admission.NamespaceLimits(store),
 			resourcequota.New(store, log, time.Now).Step, // the last: it reserves
 		},
 	}, nil

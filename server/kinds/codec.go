@@ -10,6 +10,7 @@ import (
 type message interface {
 	Marshal() ([]byte, error)
 	Unmarshal([]byte) error
+	Size() int
 }
 
 // Encode returns the bytes under which the store keeps v: protobuf without the resource version, which the store
@@ -40,6 +41,21 @@ func (k *Kind) Encode(v fsm.Value) ([]byte, error) {
 		return nil, fmt.Errorf("encode %s: %w", k.GVK.Kind, err)
 	}
 	return data, nil
+}
+
+// EncodedSize returns the length of Encode's result, plus that of a resource version at most. It does not change v.
+func (k *Kind) EncodedSize(v fsm.Value) (int, error) {
+	if k.Version != nil {
+		v = k.Version.To(v)
+	}
+	if o, ok := v.(*CustomObject); ok {
+		raw, err := encodeCustom(o)
+		return len(raw), err
+	}
+	if m, ok := v.(message); ok {
+		return m.Size(), nil
+	}
+	return 0, fmt.Errorf("measure %s: %T has no protobuf form", k.GVK.Kind, v)
 }
 
 // Decode is the inverse of Encode. The object knows its kind and API version.

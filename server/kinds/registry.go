@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/limits"
 )
 
 // ByOwner is the shared index of objects by the UIDs of their owners.
@@ -161,7 +162,8 @@ func (r *Registry) Schema() *fsm.Schema {
 		resources[i] = fsm.Resource{Name: k.StoredAs(), Decode: k.Decode, Indexes: k.Indexes}
 	}
 	resources = append(resources, fsm.Resource{Name: CustomObjects, Decode: decodeCustom})
-	return fsm.NewSchema(map[string]fsm.IndexFunc{ByOwner: owners, ByOwnerKind: ownerKinds}, resources...).Reserving(essential)
+	shared := map[string]fsm.IndexFunc{ByOwner: owners, ByOwnerKind: ownerKinds}
+	return fsm.NewSchema(shared, resources...).Reserving(essential).Summing(limits.Amounts)
 }
 
 func owners(v fsm.Value) []string {

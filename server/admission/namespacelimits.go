@@ -1,0 +1,142 @@
+package admission
+
+import (
+	"context"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/server/writepath"
+)
+
+// NamespaceLimits returns the step that refuses a write which raises an amount beyond the namespace's limit. It also checks
+// the annotations that change the limits. It reserves, so it belongs to Chain.Final.
+//
+// A write's growth is reserved until the write is decided, so concurrent writes never exceed a limit together. A write
+// counts twice between its commit and its Decide, so a concurrent write near the limit may be refused too early. A write of
+// unknown outcome loses its reservation, and may exceed a limit by its own amount.
+func NamespaceLimits(store Viewer) Step {
+	return (&namespaceLimits{store: store, reserved: map[namespaceSum]int64{}}).step
+}
+
+type namespaceLimits struct {
+	store Viewer
+
+	mu       sync.Mutex
+	reserved map[namespaceSum]int64
+}
+
+type namespaceSum struct {
+	namespace string
+	limit     *limits.Limit
+}
+
+// growth is what a write adds to one amount. before is the old object's amount.
+type growth struct {
+	limit        *limits.Limit
+	before, more int64
+}
+
+func (n *namespaceLimits) step(_ context.Context, a *Attributes) error {
+	if ns, ok := a.Object.(*corev1.Namespace); ok {
+		return checkLimitAnnotations(a, ns)
+	}
+	if !a.Kind.Namespaced || a.Object == nil || writepath.Removable(a.Object) {
+		return nil
+	}
+	if _, pod := a.Object.(*corev1.Pod); pod && a.Subresource == "status" { // a node tells what has happened
+		return nil
+	}
+	grown, err := growthOf(a)
+	if err != nil || len(grown) == 0 {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err := n.check(a.Namespace, grown); err != nil {
+		return a.Forbid(err)
+	}
+	n.reserve(a.Namespace, grown, 1)
+	a.OnDecided(func(Outcome) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.reserve(a.Namespace, grown, -1)
+	})
+	return nil
+}
+
+// growthOf returns the amounts that the write raises.
+func growthOf(a *Attributes) (grown []growth, err error) {
+	resource := a.Kind.StoredAs()
+	note := func(l *limits.Limit, count func(fsm.Value) int64) {
+		var before int64
+		if a.Old != nil {
+			before = count(a.Old)
+		}
+		if more := count(a.Object) - before; more > 0 {
+			grown = append(grown, growth{l, before, more})
+		}
+	}
+	for _, l := range limits.Counting(resource) {
+		note(l, func(v fsm.Value) int64 { return l.Count(v) })
+	}
+	if a.Subresource != "" { // a full namespace still gets statuses, and can scale down
+		return grown, nil
+	}
+	note(limits.BytesOf(resource), func(v fsm.Value) int64 {
+		size, sizeErr := a.Kind.EncodedSize(v)
+		if sizeErr != nil {
+			err = sizeErr
+		}
+		return int64(size) + limits.ObjectOverhead
+	})
+	return grown, err
+}
+
+// check reads the store under mu, so the view shows every write whose reservation has ended.
+func (n *namespaceLimits) check(name string, grown []growth) error {
+	v := n.store.View()
+	var annotations map[string]string
+	if ns, ok := namespace(v, name); ok {
+		annotations = ns.GetAnnotations()
+	}
+	for _, g := range grown {
+		total := g.before + g.more
+		if !g.limit.PerObject {
+			total = v.Sum(name, g.limit.Name) + n.reserved[namespaceSum{name, g.limit}] + g.more
+		}
+		if most := g.limit.In(annotations); total > most {
+			return g.limit.Exceeded(name, total, most)
+		}
+	}
+	return nil
+}
+
+// reserve takes the sign -1 to release. The caller holds mu.
+func (n *namespaceLimits) reserve(name string, grown []growth, sign int64) {
+	for _, g := range grown {
+		key := namespaceSum{name, g.limit}
+		if n.reserved[key] += sign * g.more; n.reserved[key] == 0 {
+			delete(n.reserved, key)
+		}
+	}
+}
+
+// checkLimitAnnotations lets stored annotations stay, such as those of a newer release after a rollback.
+func checkLimitAnnotations(a *Attributes, ns *corev1.Namespace) error {
+	var stored map[string]string
+	if a.Old != nil {
+		stored = a.Old.GetAnnotations()
+	}
+	for key, value := range ns.Annotations {
+		if old, ok := stored[key]; ok && old == value {
+			continue
+		}
+		if err := limits.CheckAnnotation(key, value); err != nil {
+			return a.Forbid(err)
+		}
+	}
+	return nil
+}
