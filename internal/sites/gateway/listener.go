@@ -118,11 +118,9 @@ func (l *listener) resolveClientAuth(refs *references) {
 	if validation == nil {
 		return
 	}
-	auth := &routing.ClientAuth{Optional: validation.Mode == v1.AllowInsecureFallback}
-	for _, ref := range validation.CACertificateRefs {
-		pem, p := refs.authority(l.gateway.referrer(), ref, string(v1.ListenerReasonInvalidCACertificateKind))
-		auth.CAs, l.unresolved = auth.CAs+pem, cmp.Or(l.unresolved, p)
-	}
+	cas, p := refs.authorities(l.gateway.referrer(), validation.CACertificateRefs, string(v1.ListenerReasonInvalidCACertificateKind))
+	auth := &routing.ClientAuth{CAs: cas, Optional: validation.Mode == v1.AllowInsecureFallback}
+	l.unresolved = cmp.Or(l.unresolved, p)
 	l.entry.ClientAuth = auth
 	if auth.CAs == "" {
 		l.noAuthority = problemf(v1.ListenerReasonNoValidCACertificate, "No CA certificate for clients is usable: see the condition ResolvedRefs.")

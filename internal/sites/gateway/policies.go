@@ -82,11 +82,11 @@ func (ps *policies) use(name types.NamespacedName, service *corev1.Service, g *g
 func (p *policy) resolve(refs *references) {
 	v := p.Spec.Validation
 	p.ancestors, p.tls.ServerName = map[*gateway]*problem{}, string(v.Hostname)
+	var cas []v1.ObjectReference
 	for _, ref := range v.CACertificateRefs {
-		pem, bad := refs.authority(referrer{"BackendTLSPolicy", p.Namespace}, v1.ObjectReference{Group: ref.Group, Kind: ref.Kind, Name: ref.Name},
-			string(v1.BackendTLSPolicyReasonInvalidKind))
-		p.tls.CAs, p.unresolved = p.tls.CAs+pem, cmp.Or(p.unresolved, bad)
+		cas = append(cas, v1.ObjectReference{Group: ref.Group, Kind: ref.Kind, Name: ref.Name})
 	}
+	p.tls.CAs, p.unresolved = refs.authorities(referrer{"BackendTLSPolicy", p.Namespace}, cas, string(v1.BackendTLSPolicyReasonInvalidKind))
 	switch {
 	case p.tls.CAs != "":
 	case p.unresolved != nil:

@@ -3,24 +3,35 @@ package gateway
 import (
 	"cmp"
 	"crypto/x509"
+	"encoding/pem"
+	"fmt"
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holt-project/holt/internal/sites/feed"
 )
+
+// maxJoinedCAs bounds the copy that a list of several ConfigMaps needs. The bundle of a browser fits.
+const maxJoinedCAs = 512 << 10
 
 // references resolves references as far as the ReferenceGrants allow.
 type references struct {
 	lookup Lookup
 	grants map[string][]*v1.ReferenceGrant // by namespace
+	// These make a translation read each ConfigMap once, and join each list of them once.
+	pems   map[types.NamespacedName]string
+	joined map[string]string
 }
 
 // referrer is the kind and the namespace of an object that refers to another.
 type referrer struct{ kind, namespace string }
 
 func newReferences(lookup Lookup, grants []*v1.ReferenceGrant) *references {
-	r := &references{lookup, map[string][]*v1.ReferenceGrant{}}
+	r := &references{lookup, map[string][]*v1.ReferenceGrant{}, map[types.NamespacedName]string{}, map[string]string{}}
 	for _, g := range grants {
 		r.grants[g.Namespace] = append(r.grants[g.Namespace], g)
 	}
@@ -58,19 +69,55 @@ func (r *references) certificate(from referrer, ref v1.SecretObjectReference, in
 	return name.String(), p
 }
 
-// authority returns the CA certificates of a ConfigMap, as PEM.
-func (r *references) authority(from referrer, ref v1.ObjectReference, wrongKind string) (string, *problem) {
-	if ref.Group != "" || ref.Kind != "ConfigMap" {
-		return "", problemf(wrongKind, "The CA certificate %s must be a ConfigMap of the group \"\".", ref.Name)
-	}
-	name, p := r.target(from, ref.Kind, ref.Namespace, ref.Name)
-	if p != nil {
-		return "", p
-	}
-	if m := r.lookup.ConfigMap(name); m != nil {
-		if pem := strings.TrimPrefix(m.Data["ca.crt"], "\ufeff"); x509.NewCertPool().AppendCertsFromPEM([]byte(pem)) {
-			return pem + "\n", nil
+// authorities returns the CA certificates of the usable ConfigMaps, as PEM, and the first problem.
+func (r *references) authorities(from referrer, refs []v1.ObjectReference, wrongKind string) (text string, first *problem) {
+	var names []types.NamespacedName
+	var pems []string
+	size := 0
+	for _, ref := range refs {
+		name, p := r.authority(from, ref, wrongKind)
+		if p == nil && size > 0 && size+len(r.pems[name]) > maxJoinedCAs {
+			p = problemf(v1.ListenerReasonInvalidCACertificateRef,
+				"With the ConfigMap %s, the CA certificates exceed %d KiB: put them all into one ConfigMap.", name, maxJoinedCAs>>10)
+		}
+		if first = cmp.Or(first, p); p == nil {
+			names, pems, size = append(names, name), append(pems, r.pems[name]), size+len(r.pems[name])
 		}
 	}
-	return "", problemf(v1.ListenerReasonInvalidCACertificateRef, "The ConfigMap %s must exist and have a PEM certificate in ca.crt.", name)
+	key := fmt.Sprint(names)
+	if _, known := r.joined[key]; !known {
+		r.joined[key] = strings.Join(pems, "\n")
+	}
+	return r.joined[key], first
+}
+
+// authority returns the name under which pems has the certificates of a ConfigMap.
+func (r *references) authority(from referrer, ref v1.ObjectReference, wrongKind string) (name types.NamespacedName, p *problem) {
+	if ref.Group != "" || ref.Kind != "ConfigMap" {
+		return name, problemf(wrongKind, "The CA certificate %s must be a ConfigMap of the group \"\".", ref.Name)
+	}
+	if name, p = r.target(from, ref.Kind, ref.Namespace, ref.Name); p != nil {
+		return name, p
+	}
+	if _, read := r.pems[name]; !read {
+		r.pems[name] = certificatesOf(r.lookup.ConfigMap(name))
+	}
+	if r.pems[name] == "" {
+		p = problemf(v1.ListenerReasonInvalidCACertificateRef, "The ConfigMap %s must exist and have a PEM certificate in ca.crt.", name)
+	}
+	return name, p
+}
+
+// certificatesOf returns the key ca.crt if it has a valid certificate. The ConfigMap may be nil.
+func certificatesOf(m *corev1.ConfigMap) string {
+	if m == nil {
+		return ""
+	}
+	text := strings.TrimPrefix(m.Data[feed.AuthorityKey], "\ufeff")
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if _, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" && len(block.Headers) == 0 {
+			return text
+		}
+	}
+	return ""
 }

@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -22,10 +21,10 @@ func aliases(in *networkingv1.Ingress) map[string]string {
 	if in.Annotations[aliasAnnotation] == "" || len(in.Spec.Rules) == 0 {
 		return nil
 	}
-	names := map[string]string{}
+	names, routed := map[string]string{}, routedHosts(in)
 	all := list(in.Annotations[aliasAnnotation])
 	for _, alias := range all[:min(len(all), maxAliases)] {
-		if isHostName(alias) && !hasRule(in, alias) {
+		if isHostName(alias) && !routed[alias] {
 			names[alias] = in.Spec.Rules[0].Host
 		}
 	}
@@ -37,21 +36,25 @@ func wwwRedirects(in *networkingv1.Ingress) map[string]string {
 	if on, _ := strconv.ParseBool(cmp.Or(strings.TrimSpace(in.Annotations[wwwAnnotation]), "false")); !on { // readTraffic reports a bad value
 		return nil
 	}
-	names := map[string]string{}
+	names, routed := map[string]string{}, routedHosts(in)
 	for _, rule := range in.Spec.Rules {
 		other, cut := strings.CutPrefix(rule.Host, "www.")
 		if !cut {
 			other = "www." + rule.Host
 		}
-		if isExact(rule.Host) && !hasRule(in, other) {
+		if isExact(rule.Host) && !routed[other] {
 			names[other] = rule.Host
 		}
 	}
 	return names
 }
 
-func hasRule(in *networkingv1.Ingress, host string) bool {
-	return slices.ContainsFunc(in.Spec.Rules, func(r networkingv1.IngressRule) bool { return r.Host == host })
+func routedHosts(in *networkingv1.Ingress) map[string]bool {
+	hosts := make(map[string]bool, len(in.Spec.Rules))
+	for _, rule := range in.Spec.Rules {
+		hosts[rule.Host] = true
+	}
+	return hosts
 }
 
 func isHostName(text string) bool { return len(validation.IsDNS1123Subdomain(text)) == 0 }

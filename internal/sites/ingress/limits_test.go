@@ -2,7 +2,9 @@ package ingress
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+	"unsafe"
 
 	networkingv1 "k8s.io/api/networking/v1"
 
@@ -28,5 +30,18 @@ func TestCertificatesOfAHostAreBounded(t *testing.T) {
 	}
 	if r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil); len(r.HTTPS.Hosts[0].Certificates) != 64 || len(r.Problems[in]) != 1 {
 		t.Errorf("%d certificates, problems %v", len(r.HTTPS.Hosts[0].Certificates), r.Problems[in])
+	}
+}
+
+func TestIngressesShareTheirCAs(t *testing.T) {
+	var translator Translator
+	var all []*networkingv1.Ingress
+	var r *Result
+	for i := range 3 {
+		all = append(all, ingresstest.New(fmt.Sprint(i), fmt.Sprintf("Prefix h%d/ web", i), "auth-tls-secret: ca"))
+		r = translator.Translate(all, func(_, _ string) string { return strings.Repeat("x", 1<<20) })
+	}
+	if unsafe.StringData(r.Named[0].ClientAuth.CAs) != unsafe.StringData(r.Named[2].ClientAuth.CAs) {
+		t.Error("each Ingress has its own copy")
 	}
 }

@@ -100,6 +100,7 @@ func (r *Result) add(m *mergedHost) {
 type Translator struct {
 	sites []*site // sorted by age
 	hosts map[string]*hostState
+	cas   map[[2]string]string // of the last translation, by namespace and Secret
 }
 
 type hostState struct {
@@ -110,7 +111,7 @@ type hostState struct {
 
 // Translate merges the Ingresses, all of which are Holt's. In every conflict the older Ingress wins.
 func (t *Translator) Translate(all []*networkingv1.Ingress, cas CAs, others ...Claim) *Result {
-	t.updateSites(all, cas)
+	t.updateSites(all, t.shared(cas))
 	r := &Result{Problems: map[*networkingv1.Ingress][]Problem{}}
 	hosts := t.assignHosts(r, others)
 	r.HTTP = routing.Listener{Port: ports.HTTP, Protocol: routing.HTTP, Hosts: make([]routing.Host, 0, len(hosts))}
@@ -127,6 +128,21 @@ func (t *Translator) Translate(all []*networkingv1.Ingress, cas CAs, others ...C
 		h.sites = h.sites[:0]
 	}
 	return r
+}
+
+// shared reads each Secret once for a translation, and gives all sites the same copy of its certificates.
+func (t *Translator) shared(cas CAs) CAs {
+	last := t.cas
+	t.cas = map[[2]string]string{}
+	return func(namespace, secret string) string {
+		key := [2]string{namespace, secret}
+		if _, read := t.cas[key]; !read {
+			if t.cas[key] = cas(namespace, secret); t.cas[key] == last[key] {
+				t.cas[key] = last[key]
+			}
+		}
+		return t.cas[key]
+	}
 }
 
 func (t *Translator) updateSites(all []*networkingv1.Ingress, cas CAs) {
