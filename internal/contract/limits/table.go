@@ -22,7 +22,7 @@ var (
 )
 
 // All has every limit. It must not be changed.
-var All = []*Limit{
+var All = append([]*Limit{
 	otherBytes, podBytes, eventBytes, PolicyTerms, PolicyRanges,
 
 	{Name: "pending-pods", Default: 10_000, Resources: pods, Count: of(pending),
@@ -50,7 +50,7 @@ var All = []*Limit{
 		Advice: "leave out the ports that have no name and no hostPort"},
 	{Name: "sctp-ports-per-pod", Default: 16, PerObject: true, Resources: pods, Count: of(sctpHostPorts),
 		Advice: "give fewer SCTP ports a hostPort"},
-}
+}, Sites...)
 
 // of adapts a function of one type. Objects of another type count as zero.
 func of[T any](count func(*T) int) func(any) int64 {

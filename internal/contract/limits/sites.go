@@ -1,0 +1,207 @@
+package limits
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+)
+
+const (
+	ingresses   = "ingresses.networking.k8s.io"
+	gateways    = "custom:gateways.gateway.networking.k8s.io"
+	httpRoutes  = "custom:httproutes.gateway.networking.k8s.io"
+	grpcRoutes  = "custom:grpcroutes.gateway.networking.k8s.io"
+	tlsRoutes   = "custom:tlsroutes.gateway.networking.k8s.io"
+	grants      = "custom:referencegrants.gateway.networking.k8s.io"
+	tlsPolicies = "custom:backendtlspolicies.gateway.networking.k8s.io"
+
+	nginxPrefix = "nginx.ingress.kubernetes.io/"
+
+	// routeBytes of settings take about as much memory as a route. Each value or line of the settings adds valueBytes.
+	routeBytes = 1024
+	valueBytes = 32
+	// anyListener is the weight of a parent without a sectionName, which may attach a route to all listeners.
+	anyListener = 4
+)
+
+// Sites are the limits of Ingresses and the Gateway API. They count objects of every class, because a class can change.
+var Sites = []*Limit{
+	{Name: "site-routes", Default: 20_000, Resources: []string{ingresses, httpRoutes, grpcRoutes, tlsRoutes, grants},
+		Count:  either(ingressRoutes, gatewayRoutes),
+		Advice: "use fewer hosts, aliases, paths and parents, give parents a sectionName, or shorten the annotations"},
+	{Name: "site-patterns", Default: 200_000, Resources: []string{ingresses, httpRoutes, grpcRoutes},
+		Count:  either(ingressPatterns, gatewayPatterns),
+		Advice: "replace regular expressions by prefixes, and counted repetitions such as {1,255} by +"},
+	{Name: "site-certificates", Default: 5000, Resources: []string{ingresses, gateways},
+		Count:  either(func(in *networkingv1.Ingress) int { return len(in.Spec.TLS) }, gatewayCertificates),
+		Advice: "put several hosts into one certificate"},
+	{Name: "site-key-bytes", Default: 32 << 20, Resources: []string{"secrets", "configmaps"}, Count: siteKeyBytes,
+		Advice: "delete or shrink the Secrets and ConfigMaps that have the keys " + strings.Join(siteKeys, ", ")},
+	{Name: "gateway-listeners", Default: 1000, Resources: []string{gateways},
+		Count:  either(nil, func(spec any) int { return len(items(spec, "listeners")) }),
+		Advice: "merge listeners by a wildcard"},
+	{Name: "gateway-ports", Default: 100, Resources: []string{gateways}, Count: either(nil, gatewayPorts),
+		Advice: "let the Gateways use the ports 80 and 443"},
+	{Name: "gateway-ca-lists", Default: 256, Resources: []string{gateways, tlsPolicies}, Count: either(nil, authorityLists),
+		Advice: "give one BackendTLSPolicy several targetRefs, or use fewer listeners that ask clients for certificates"},
+}
+
+// either counts an Ingress, or the spec of a custom object.
+func either(ingress func(*networkingv1.Ingress) int, custom func(spec any) int) func(any) int64 {
+	return func(obj any) int64 {
+		if o, ok := obj.(interface{ Content() map[string]any }); ok {
+			return int64(custom(o.Content()["spec"]))
+		}
+		return of(ingress)(obj)
+	}
+}
+
+func paths(r *networkingv1.IngressRule) []networkingv1.HTTPIngressPath {
+	if r.HTTP == nil {
+		return nil
+	}
+	return r.HTTP.Paths
+}
+
+// ingressRoutes counts the paths of each host and alias. A node compiles the annotations for each path, and lists up to 64
+// Secrets for each host.
+func ingressRoutes(in *networkingv1.Ingress) int {
+	settings := 0
+	for key, value := range in.Annotations {
+		if strings.HasPrefix(key, nginxPrefix) || strings.HasPrefix(key, "holt.dev/") && strings.HasSuffix(key, "-headers") {
+			settings += len(value) + valueBytes*strings.Count(value, "\n")
+		}
+	}
+	aliases := min(len(strings.Fields(strings.ReplaceAll(in.Annotations[nginxPrefix+"server-alias"], ",", " "))), 100)
+	routes, hosts := oneIf(in.Spec.DefaultBackend != nil), map[string]bool{}
+	for _, r := range in.Spec.Rules {
+		hosts[r.Host] = true
+		routes += max(1, sum(paths(&r), func(p *networkingv1.HTTPIngressPath) int { return 1 + (len(p.Path)+settings)/routeBytes }))
+		if r.Host == in.Spec.Rules[0].Host {
+			routes += aliases * max(1, len(paths(&r)))
+		}
+	}
+	routed := len(hosts)
+	for _, entry := range in.Spec.TLS {
+		for _, host := range entry.Hosts {
+			hosts[host] = true
+		}
+	}
+	return max(1, routes+len(hosts)-routed+(len(hosts)+aliases)*(min(len(in.Spec.TLS), 64)/8))
+}
+
+func ingressPatterns(in *networkingv1.Ingress) int {
+	regex := in.Annotations[nginxPrefix+"use-regex"]
+	patterns := regex != "" && regex != "false" || in.Annotations[nginxPrefix+"rewrite-target"] != ""
+	canary := PatternSize(in.Annotations[nginxPrefix+"canary-by-header-pattern"])
+	return max(canary, sum(in.Spec.Rules, func(r *networkingv1.IngressRule) int {
+		return sum(paths(r), func(p *networkingv1.HTTPIngressPath) int { return canary + oneIf(patterns)*PatternSize(p.Path) })
+	}))
+}
+
+// field returns a value of a custom object, or nil.
+func field(v any, path ...string) any {
+	for _, name := range path {
+		m, _ := v.(map[string]any)
+		v = m[name]
+	}
+	return v
+}
+
+func items(v any, path ...string) []any {
+	list, _ := field(v, path...).([]any)
+	return list
+}
+
+// sumOver is sum for the lists of custom objects.
+func sumOver(list []any, count func(any) int) int {
+	return sum(list, func(v *any) int { return count(*v) })
+}
+
+// bytesIn estimates the memory of a value of a custom object.
+func bytesIn(v any) (n int) {
+	switch v := v.(type) {
+	case map[string]any:
+		for _, part := range v {
+			n += bytesIn(part)
+		}
+		return n
+	case []any:
+		return sumOver(v, bytesIn)
+	case string:
+		return valueBytes + len(v)
+	}
+	return valueBytes
+}
+
+// gatewayRoutes counts each match of a route once for each hostname and parent. A ReferenceGrant counts as one route.
+func gatewayRoutes(spec any) int {
+	matches := sumOver(items(spec, "rules"), func(rule any) int {
+		own := sumOver(items(rule, "matches"), bytesIn)
+		return max(1, len(items(rule, "matches")))*(1+(bytesIn(rule)-own)/routeBytes) + own/routeBytes
+	})
+	parents := sumOver(items(spec, "parentRefs"), func(ref any) int {
+		if field(ref, "sectionName") == nil {
+			return anyListener
+		}
+		return 1
+	})
+	return max(1, matches) * max(1, len(items(spec, "hostnames"))) * max(1, parents)
+}
+
+// gatewayPatterns multiplies, because a node compiles a route for each parent.
+func gatewayPatterns(spec any) int {
+	size := func(match any) int {
+		if field(match, "type") != "RegularExpression" {
+			return 0
+		}
+		return sumOver([]any{field(match, "value"), field(match, "service"), field(match, "method")}, func(v any) int {
+			text, _ := v.(string)
+			return PatternSize(text)
+		})
+	}
+	return max(1, len(items(spec, "parentRefs"))) * sumOver(items(spec, "rules"), func(rule any) int {
+		return sumOver(items(rule, "matches"), func(m any) int {
+			return sumOver(slices.Concat(items(m, "headers"), items(m, "queryParams"), []any{field(m, "path"), field(m, "method")}), size)
+		})
+	})
+}
+
+func gatewayCertificates(spec any) int {
+	return sumOver(items(spec, "listeners"), func(l any) int { return len(items(l, "tls", "certificateRefs")) })
+}
+
+// gatewayPorts counts the ports that may need a socket of their own on each node.
+func gatewayPorts(spec any) int {
+	ports := map[int64]bool{}
+	for _, l := range items(spec, "listeners") {
+		if port, _ := field(l, "port").(int64); port != 80 && port != 443 {
+			ports[port] = true
+		}
+	}
+	return len(ports)
+}
+
+// authorityLists counts a BackendTLSPolicy, and the lists of CAs that a Gateway has for its clients.
+func authorityLists(spec any) int {
+	frontend := field(spec, "tls", "frontend")
+	return oneIf(field(spec, "validation") != nil) + oneIf(frontend != nil) + len(items(frontend, "perPort"))
+}
+
+// siteKeys are the keys of Secrets and ConfigMaps that nodes get for sites.
+var siteKeys = []string{corev1.TLSCertKey, corev1.TLSPrivateKeyKey, "ca.crt", "ca.crl", "auth"}
+
+// siteKeyBytes also counts the objects that no site names yet, because a site can name them at any time.
+func siteKeyBytes(obj any) int64 {
+	return int64(sum(siteKeys, func(key *string) int {
+		switch o := obj.(type) {
+		case *corev1.Secret:
+			return len(o.Data[*key])
+		case *corev1.ConfigMap:
+			return len(o.Data[*key])
+		}
+		return 0
+	}))
+}
