@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/crypto/bcrypt"
 
@@ -22,7 +21,6 @@ import (
 const (
 	maxBcryptCost = 14 // about a second
 	maxPassword   = 256
-	hashingWait   = 10 * time.Second
 )
 
 // users is an htpasswd file.
@@ -65,7 +63,7 @@ func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) boo
 	}
 	if name, password, ok := r.in.BasicAuth(); ok && file.decoy != nil && len(password) <= maxPassword {
 		known := file.byName[name]
-		correct, err := cmp.Or(known, file.decoy).verify(ctx, password, r.proxy.hashing)
+		correct, err := cmp.Or(known, file.decoy).verify(ctx, password, r.route.rule.share.hashing, r.proxy.hashing)
 		if err != nil {
 			r.refuse(http.StatusServiceUnavailable, "Too many passwords wait to be checked. Try again.")
 			return false
@@ -81,8 +79,9 @@ func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) boo
 	return false
 }
 
-// verify hashes within a semaphore, so wrong passwords cannot take all processors.
-func (u *user) verify(ctx context.Context, password string, semaphore chan struct{}) (bool, error) {
+// verify hashes in the node's turn, so wrong passwords cannot take all processors. It takes the namespace's turn first, so a
+// login waits for at most one hash of each other namespace.
+func (u *user) verify(ctx context.Context, password string, namespace, node turn) (correct bool, err error) {
 	digest := sha256.Sum256([]byte(u.hash + password))
 	remembered := func() bool {
 		accepted := u.accepted.Load()
@@ -91,19 +90,16 @@ func (u *user) verify(ctx context.Context, password string, semaphore chan struc
 	if remembered() {
 		return true, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, hashingWait)
+	ctx, cancel := context.WithTimeout(ctx, turnWait) // for both turns together
 	defer cancel()
-	select {
-	case semaphore <- struct{}{}:
-		defer func() { <-semaphore }()
-	case <-ctx.Done():
-		return false, ctx.Err()
-	}
-	if !remembered() && !hashMatches(u.hash, password) {
-		return false, nil
-	}
-	u.accepted.Store(&digest)
-	return true, nil
+	waited := namespace.run(ctx, func() {
+		err = node.run(ctx, func() {
+			if correct = remembered() || hashMatches(u.hash, password); correct {
+				u.accepted.Store(&digest)
+			}
+		})
+	})
+	return correct, cmp.Or(waited, err)
 }
 
 func hashMatches(hash, password string) bool {

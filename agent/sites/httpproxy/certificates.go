@@ -2,15 +2,19 @@ package httpproxy
 
 import (
 	"cmp"
+	"context"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"slices"
 	"sync"
@@ -24,6 +28,7 @@ const fallbackName = "Holt has no certificate for this host yet"
 
 type certificates struct {
 	byKey registry[string, *tls.Certificate]
+	pools weakCache[x509.CertPool] // by their PEM
 
 	once        sync.Once
 	fallback    *tls.Certificate
@@ -65,17 +70,37 @@ func selfSigned() (*tls.Certificate, error) {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
 }
 
-func certPool(pem string) *x509.CertPool {
-	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(routing.TrimBOM([]byte(pem)))
-	return pool
+// pool parses a list of CAs once, however many rules and listeners have it.
+func (c *certificates) pool(pem string) *x509.CertPool {
+	return c.pools.get(pem, func() *x509.CertPool {
+		pool := x509.NewCertPool()
+		pool.AppendCertsFromPEM(routing.TrimBOM([]byte(pem)))
+		return pool
+	})
+}
+
+// signInTurn keeps the handshakes of an unusually large key on one processor.
+func signInTurn(cert *tls.Certificate, s *share) {
+	if key, ok := cert.PrivateKey.(*rsa.PrivateKey); ok && key.N.BitLen() > routing.UsualRSABits {
+		cert.PrivateKey = slowSigner{key, s}
+	}
+}
+
+type slowSigner struct {
+	crypto.Signer
+	share *share
+}
+
+func (s slowSigner) Sign(random io.Reader, digest []byte, opts crypto.SignerOpts) (signature []byte, err error) {
+	waited := s.share.signing.run(context.Background(), func() { signature, err = s.Signer.Sign(random, digest, opts) })
+	return signature, cmp.Or(waited, err)
 }
 
 // backendTLS returns a client's configuration, and an ID that differs whenever the specs differ.
 func backendTLS(spec *routing.BackendTLS, certs *certificates) (*tls.Config, string) {
 	config := &tls.Config{ServerName: spec.ServerName, InsecureSkipVerify: spec.SkipVerify}
 	if spec.CAs != "" {
-		config.RootCAs = certPool(spec.CAs)
+		config.RootCAs = certs.pool(spec.CAs)
 	}
 	if spec.ClientCertificate != "" {
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -89,7 +114,9 @@ func backendTLS(spec *routing.BackendTLS, certs *certificates) (*tls.Config, str
 		config.InsecureSkipVerify = true // crypto/tls can verify only ServerName
 		config.VerifyConnection = func(s tls.ConnectionState) error { return verifyNames(s.PeerCertificates, config.RootCAs, spec) }
 	}
-	id := sha256.Sum256(fmt.Appendf(nil, "%#v", *spec))
+	rest := *spec
+	rest.CAs = "" // the pool stands for them, and lives as long as a connection that it has verified
+	id := sha256.Sum256(fmt.Appendf(nil, "%#v %p", rest, config.RootCAs))
 	return config, string(id[:])
 }
 

@@ -32,6 +32,7 @@ type externalKey struct{ namespace, address string }
 type endpoints struct {
 	config   *Config
 	services registry[routing.EndpointsKey, *service]
+	shares   shares
 
 	mu        sync.Mutex // also serialises changes of services
 	externals map[externalKey]*endpoint
@@ -60,6 +61,7 @@ type endpoint struct {
 func (s *endpoints) newEndpoint(address string, addr netip.AddrPort, key routing.EndpointsKey) *endpoint {
 	id := sha256.Sum256([]byte(key.Namespace + "/" + key.Service + "/" + address))
 	e := &endpoint{config: s.config, address: address, addr: addr, id: hex.EncodeToString(id[:12])}
+	e.pool.share = s.shares.of(key.Namespace)
 	e.listed, e.unlist = context.WithCancel(context.Background())
 	return e
 }
@@ -154,7 +156,7 @@ func (s *endpoints) external(key externalKey) *endpoint {
 	case s.externals == nil || len(s.externals) >= maxExternals:
 		s.forgetExternals()
 	}
-	e := s.newEndpoint(key.address, netip.AddrPort{}, routing.EndpointsKey{})
+	e := s.newEndpoint(key.address, netip.AddrPort{}, routing.EndpointsKey{Namespace: key.namespace})
 	e.namespace, e.expires, s.externals[key] = key.namespace, time.Now().Add(externalLifetime), e
 	return e
 }

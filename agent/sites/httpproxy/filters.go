@@ -142,14 +142,18 @@ func variable(r *request, name string) string {
 
 // mirror sends copies of the request in the background.
 func mirror(r *request) {
-	p := r.proxy
+	p, share := r.proxy, r.route.rule.share
 	for _, f := range r.filters {
 		for i, b := range f.mirrors {
 			if !r.out.body.inMemory() || r.out.upgrade != "" || rand.Float64() >= f.spec.Mirrors[i].Fraction {
 				continue
 			}
+			if exceedsNamespaceShare(share.mirrors.Load(), int64(maxMirrors-len(p.mirrors))) {
+				return
+			}
 			select {
 			case p.mirrors <- struct{}{}:
+				share.mirrors.Add(1)
 			default:
 				return
 			}
@@ -157,6 +161,7 @@ func mirror(r *request) {
 			o.header, o.retry = slices.Clone(o.header), nil
 			go func() {
 				defer func() { <-p.mirrors }()
+				defer share.mirrors.Add(-1)
 				ctx, cancel := context.WithTimeout(p.background, sideTimeout)
 				defer cancel()
 				if answer, _, err := p.endpoints.send(ctx, b, &o, nil); err == nil {

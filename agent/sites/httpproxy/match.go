@@ -6,8 +6,13 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/holt-project/holt/internal/contract/limits"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
+
+// quickMatching is the work that the regular expressions of one request may do outside their namespace's turn: their sizes
+// times the lengths of their inputs.
+const quickMatching = 1 << 20
 
 type matcher struct {
 	never                   bool // a regular expression is invalid
@@ -15,6 +20,7 @@ type matcher struct {
 	path, method            string
 	regex                   *regexp.Regexp
 	headers, query, cookies []valueMatcher
+	size                    int // of all regular expressions
 }
 
 type valueMatcher struct {
@@ -30,7 +36,7 @@ func compileMatch(spec *routing.Match) matcher {
 		}
 		// An encoded line break must not take a path out of a rule that ends with ".*".
 		re, err := regexp.Compile("(?s)" + text)
-		m.never = m.never || err != nil
+		m.never, m.size = m.never || err != nil, m.size+limits.PatternSize(text)
 		return re
 	}
 	values := func(specs []routing.ValueMatch) (out []valueMatcher) {
@@ -51,6 +57,32 @@ func compileMatch(spec *routing.Match) matcher {
 		m.path = strings.TrimRight(m.path, "/")
 	}
 	return m
+}
+
+// matchesInTurn returns an error if the namespace's turn did not come.
+func (c *rule) matchesInTurn(r *request) (bool, error) {
+	if m := &c.matcher; m.size > 0 {
+		if r.matching += m.size * m.inputLength(r); r.matching > quickMatching {
+			var matches bool
+			err := c.share.matching.run(r.ctx, func() { matches = m.matches(r) })
+			return matches, err
+		}
+	}
+	return c.matcher.matches(r), nil
+}
+
+// inputLength returns the length of all that the matcher reads.
+func (m *matcher) inputLength(r *request) int {
+	n := len(r.path.decoded)
+	for _, v := range m.headers {
+		for _, value := range r.in.Header[v.name] {
+			n += len(value) + len(",")
+		}
+	}
+	if len(m.query) > 0 {
+		n += len(r.query)
+	}
+	return n
 }
 
 func (m *matcher) matches(r *request) bool {

@@ -12,13 +12,19 @@ const (
 	backendIdleTimeout = 30 * time.Second
 )
 
-// pool holds the idle connections of an endpoint. The zero value is ready for use.
+// pool holds the idle connections of an endpoint.
 type pool struct {
+	share      *share
 	mu         sync.Mutex
 	closed     bool
 	idle       []*backendConn // the oldest first
 	sweeper    *time.Timer    // set while a sweep is due
 	transports map[transportKey]*http.Transport
+}
+
+func (p *pool) setIdle(idle []*backendConn) {
+	p.share.idle.Add(int64(len(idle) - len(p.idle)))
+	p.idle = idle
 }
 
 // take returns the most recently used connection, or nil.
@@ -27,7 +33,7 @@ func (p *pool) take(tlsID string) *backendConn {
 	defer p.mu.Unlock()
 	for i, c := range slices.Backward(p.idle) {
 		if c.tlsID == tlsID {
-			p.idle = slices.Delete(p.idle, i, i+1)
+			p.setIdle(slices.Delete(p.idle, i, i+1))
 			return c
 		}
 	}
@@ -38,11 +44,11 @@ func (p *pool) put(c *backendConn) {
 	c.idleSince = time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || len(p.idle) >= maxIdle {
+	if p.closed || len(p.idle) >= maxIdle || p.share.idle.Load() >= maxIdleOfNamespace {
 		c.close()
 		return
 	}
-	p.idle = append(p.idle, c)
+	p.setIdle(append(p.idle, c))
 	if p.sweeper == nil {
 		p.sweeper = time.AfterFunc(backendIdleTimeout, p.sweep)
 	}
@@ -55,7 +61,7 @@ func (p *pool) sweep() {
 	for ; old < len(p.idle) && time.Since(p.idle[old].idleSince) >= backendIdleTimeout; old++ {
 		p.idle[old].close()
 	}
-	if p.idle = slices.Delete(p.idle, 0, old); len(p.idle) == 0 {
+	if p.setIdle(slices.Delete(p.idle, 0, old)); len(p.idle) == 0 {
 		p.sweeper = nil
 	} else {
 		p.sweeper.Reset(backendIdleTimeout / 2)
@@ -87,5 +93,6 @@ func (p *pool) close() {
 	if p.sweeper != nil {
 		p.sweeper.Stop()
 	}
-	p.closed, p.idle = true, nil
+	p.closed = true
+	p.setIdle(nil)
 }

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,7 +69,7 @@ type Proxy struct {
 	background context.Context // ends with Drain
 	stop       context.CancelFunc
 	mirrors    chan struct{} // a semaphore for mirrored requests
-	hashing    chan struct{} // a semaphore for password hashes
+	hashing    turn          // for password hashes
 	lastWarned atomic.Int64  // in Unix seconds
 }
 
@@ -87,7 +88,7 @@ func New(config Config) (*Proxy, error) {
 	if config.DialExternal == nil {
 		config.DialExternal = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 	}
-	p := &Proxy{config: config, mirrors: make(chan struct{}, maxMirrors), hashing: make(chan struct{}, 1)}
+	p := &Proxy{config: config, mirrors: make(chan struct{}, maxMirrors), hashing: newTurn()}
 	if err := p.SetSettings(config.Settings); err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func (p *Proxy) SetSettings(s Settings) error {
 func (p *Proxy) SetTable(t *routing.Table) {
 	p.tableMu.Lock()
 	defer p.tableMu.Unlock()
-	next := compileTable(t, p.table.Load(), &p.certificates)
+	next := compileTable(t, p.table.Load(), &p.certificates, &p.endpoints.shares)
 	p.endpoints.dropRetired(next.services)
 	p.table.Store(next)
 }
@@ -141,6 +142,8 @@ func (p *Proxy) SetCertificate(key string, certPEM, keyPEM []byte) error {
 		if leaf := cert.Leaf; leaf != nil { // the other fields are never read, and would lengthen every garbage collection
 			cert.Leaf = &x509.Certificate{DNSNames: leaf.DNSNames, IPAddresses: leaf.IPAddresses, NotAfter: leaf.NotAfter}
 		}
+		namespace, _, _ := strings.Cut(key, "/")
+		signInTurn(&cert, p.endpoints.shares.of(namespace))
 		p.certificates.byKey.put(key, &cert)
 	}
 	return err

@@ -43,6 +43,7 @@ type request struct {
 	out        outbound
 
 	route    *route
+	matching int         // the work of regular expressions so far
 	filters  [2]*filters // of the rule and of the backend
 	backend  *backend
 	endpoint *endpoint
@@ -80,7 +81,7 @@ func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Write
 		r.refuse(refusal, reason)
 	} else if r.findRoute(t) {
 		stats = r.route.stats
-		r.serveRule(r.route.rule)
+		r.serveInShare(r.route.rule)
 	}
 	r.out.body.finish()
 	end := time.Now()
@@ -147,7 +148,16 @@ func (r *request) findRoute(t *table) bool {
 			r.refuse(http.StatusMisdirectedRequest, "This host needs a connection of its own.")
 			return false
 		}
-		r.route = l.route(r.host, func(candidate *rule) bool { return candidate.matcher.matches(r) })
+		var err error
+		found := l.route(r.host, func(candidate *rule) (matches bool) {
+			matches, err = candidate.matchesInTurn(r)
+			return matches || err != nil // a later rule may be less protected
+		})
+		if err != nil {
+			r.refuse(http.StatusServiceUnavailable, "Too many requests wait for the site's regular expressions. Try again.")
+			return false
+		}
+		r.route = found
 	}
 	if r.route == nil {
 		r.refuse(http.StatusNotFound, "No route matches this host and path.")
@@ -157,6 +167,18 @@ func (r *request) findRoute(t *table) bool {
 
 func admits(spec *routing.Rule, client netip.Addr) bool {
 	return !inRanges(spec.DenySources, client) && (len(spec.AllowSources) == 0 || inRanges(spec.AllowSources, client))
+}
+
+// serveInShare keeps the slow backends of one namespace from holding all requests that the node can have.
+func (r *request) serveInShare(rule *rule) {
+	clients := r.proxy.clients
+	defer rule.share.requests.Add(-1)
+	if exceedsNamespaceShare(rule.share.requests.Add(1)-1, max(0, clients.maxRequests-clients.inFlight.Load())) {
+		r.ownHeader().Set("Retry-After", "1")
+		r.refuse(http.StatusServiceUnavailable, "The site's namespace has too many open requests. Try again.")
+		return
+	}
+	r.serveRule(rule)
 }
 
 func (r *request) serveRule(rule *rule) {

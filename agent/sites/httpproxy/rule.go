@@ -19,6 +19,7 @@ import (
 // rule is a routing.Rule that is checked and ready for use.
 type rule struct {
 	spec        *routing.Rule
+	share       *share
 	invalid     error // why the rule answers 500
 	matcher     matcher
 	filters     *filters
@@ -45,9 +46,9 @@ type ruleCompiler struct {
 	err          error
 }
 
-func compileRule(spec *routing.Rule, certs *certificates) *rule {
+func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 	c := ruleCompiler{certificates: certs}
-	r := &rule{spec: spec, matcher: compileMatch(&spec.Match), filters: c.filters(&spec.Filters)}
+	r := &rule{spec: spec, share: share, matcher: compileMatch(&spec.Match), filters: c.filters(&spec.Filters)}
 	r.turn.Store(rand.Uint64())
 	for i := range spec.Backends {
 		r.backends = append(r.backends, c.backend(&spec.Backends[i]))

@@ -59,15 +59,15 @@ func widen(key string) string {
 }
 
 // compileTable takes unchanged hosts over from the old table. Other hosts take over compiled rules and counters.
-func compileTable(spec *routing.Table, old *table, certs *certificates) *table {
+func compileTable(spec *routing.Table, old *table, certs *certificates, shares *shares) *table {
 	t := &table{
 		ports: map[netip.AddrPort]*port{}, hosts: make(map[string][]*host, len(old.hosts)),
 		unmatched: old.unmatched, version: old.version + 1, loaded: time.Now(),
 	}
 	t.services = sync.OnceValue(t.listServices)
-	c := hostCompiler{certs, map[*routing.Rule]*rule{}, map[routeLabels]*routeStats{}, map[string]bool{}}
+	c := hostCompiler{certs, shares, map[*routing.Rule]*rule{}, map[routeLabels]*routeStats{}, map[string]bool{}}
 	for _, ls := range spec.Listeners {
-		l := t.addListener(&ls)
+		l := t.addListener(&ls, certs)
 		if l == nil {
 			continue
 		}
@@ -84,6 +84,7 @@ func compileTable(spec *routing.Table, old *table, certs *certificates) *table {
 // hostCompiler lets the changed hosts of one table share rules and counters.
 type hostCompiler struct {
 	certificates *certificates
+	shares       *shares
 	rules        map[*routing.Rule]*rule
 	stats        map[routeLabels]*routeStats
 	adopted      map[string]bool // the names whose old rules and counters are in the maps
@@ -108,7 +109,7 @@ func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
 	h := &host{spec: *spec, key: nameKey(spec.Name)}
 	for _, rs := range spec.Rules {
 		if c.rules[rs] == nil {
-			c.rules[rs] = compileRule(rs, c.certificates)
+			c.rules[rs] = compileRule(rs, c.certificates, c.shares.of(rs.Source.Namespace))
 		}
 		labels := routeLabels{rs.Source, spec.Name, rs.Match.Path}
 		if c.stats[labels] == nil {
@@ -141,7 +142,7 @@ func (t *table) listServices() map[routing.EndpointsKey]bool {
 }
 
 // addListener returns nil if an earlier listener conflicts with spec.
-func (t *table) addListener(spec *routing.Listener) *listener {
+func (t *table) addListener(spec *routing.Listener, certs *certificates) *listener {
 	addr, secure := netip.AddrPortFrom(spec.Address.Unmap(), spec.Port), spec.Protocol != routing.HTTP
 	p := t.ports[addr]
 	if p == nil {
@@ -155,7 +156,7 @@ func (t *table) addListener(spec *routing.Listener) *listener {
 	if l == nil {
 		l = &listener{protocol: spec.Protocol, clientAuth: spec.ClientAuth, hosts: make(map[string][]*host, len(spec.Hosts))}
 		if spec.ClientAuth != nil {
-			l.clientCAs = certPool(spec.ClientAuth.CAs)
+			l.clientCAs = certs.pool(spec.ClientAuth.CAs)
 		}
 		p.listeners[nameKey(spec.Hostname)] = l
 		p.passthrough = p.passthrough || spec.Protocol == routing.TLSPassthrough

@@ -1,0 +1,82 @@
+package httpproxy
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+	"weak"
+)
+
+const (
+	// turnWait is how long work waits for its turn. Then its request gets 503.
+	turnWait = 10 * time.Second
+	// maxIdleOfNamespace bounds the idle connections of HTTP/1.1 to all endpoints of a namespace.
+	maxIdleOfNamespace = 10_000
+)
+
+// share counts what the sites of one namespace hold, so that they leave room for the sites of other namespaces.
+type share struct {
+	requests, mirrors, idle atomic.Int64
+	// A namespace does each kind of slow work on one processor at most.
+	hashing, matching, signing turn
+}
+
+type shares struct{ byNamespace weakCache[share] }
+
+func (s *shares) of(namespace string) *share {
+	return s.byNamespace.get(namespace, func() *share { return &share{hashing: newTurn(), matching: newTurn(), signing: newTurn()} })
+}
+
+// exceedsNamespaceShare reports whether a namespace holds more than four times what is free. So a lone namespace gets four
+// fifths of a limit.
+func exceedsNamespaceShare(held, free int64) bool { return held > 4*free }
+
+// turn lets one goroutine work at a time, in the order of arrival.
+type turn chan struct{}
+
+func newTurn() turn { return make(turn, 1) }
+
+// run returns an error if it has not called work.
+func (t turn) run(ctx context.Context, work func()) error {
+	ctx, cancel := context.WithTimeout(ctx, turnWait)
+	defer cancel()
+	select {
+	case t <- struct{}{}:
+		defer func() { <-t }()
+		work()
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// weakCache gives all users of a key the same value, for as long as one of them holds it. The zero value is empty.
+type weakCache[V any] struct {
+	mu     sync.Mutex
+	values map[string]weak.Pointer[V]
+}
+
+func (c *weakCache[V]) get(key string, create func() *V) *V {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if value := c.values[key].Value(); value != nil {
+		return value
+	}
+	if c.values == nil {
+		c.values = map[string]weak.Pointer[V]{}
+	}
+	value := create()
+	c.values[key] = weak.Make(value)
+	runtime.AddCleanup(value, c.forget, key)
+	return value
+}
+
+func (c *weakCache[V]) forget(key string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.values[key].Value() == nil {
+		delete(c.values, key)
+	}
+}
