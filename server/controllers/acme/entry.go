@@ -20,6 +20,7 @@ type entry struct {
 	secret, record *fsm.Object
 	decision       *decision // nil if it must be made
 	pausedUntil    time.Time
+	waiting        bool // its sites know that the order waits for the namespace's budget
 }
 
 // decide brings the decision up to date. If the stored record must change first, it leaves the decision nil and

@@ -131,16 +131,16 @@ func TestOrdersWaitForAllNodesAndAreBounded(t *testing.T) {
 	f := newFixture(t, acmetest.Options{})
 	f.silent.Store(true)
 	f.configure()
-	const sites = maxAttempts + 2
+	const sites = maxNamespaceAttempts + 2
 	for i := range sites {
 		f.c.Create(site(fmt.Sprint("s", i), fmt.Sprintf("s%d.test", i)))
 	}
 	f.lead(t.Context())
-	f.await("the challenges", func() bool { return len(f.challenges().Data) >= maxAttempts })
+	f.await("the challenges", func() bool { return len(f.challenges().Data) >= maxNamespaceAttempts })
 	asked := f.askedSilent.Load()
-	f.await("further questions", func() bool { return f.askedSilent.Load() > asked+2*maxAttempts })
-	if got := f.ca.Counts(); got.Orders != maxAttempts || got.Validations > 0 {
-		t.Errorf("the CA has seen %+v, want %d orders and no validation", got, maxAttempts)
+	f.await("further questions", func() bool { return f.askedSilent.Load() > asked+2*maxNamespaceAttempts })
+	if got := f.ca.Counts(); got.Orders != maxNamespaceAttempts || got.Validations > 0 {
+		t.Errorf("the CA has seen %+v, want %d orders and no validation", got, maxNamespaceAttempts)
 	}
 	f.silent.Store(false)
 	for i := range sites {

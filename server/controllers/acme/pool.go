@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// maxAttempts is how many certificates are worked on at once.
-	maxAttempts = 10
+	// maxAttempts is how many certificates are worked on at once. One namespace gets half of these places.
+	maxAttempts          = 20
+	maxNamespaceAttempts = maxAttempts / 2
 	// maxSharedPause bounds how long one certificate's Retry-After delays the others. The CA does not say whether a limit
 	// is the account's or a domain's.
 	maxSharedPause = time.Minute
@@ -38,16 +39,20 @@ func newPool() *pool {
 }
 
 // admits reports whether an order for the hosts may start. Two orders for one host would disturb each other's challenge.
-func (s *pool) admits(hosts []string) bool {
+func (s *pool) admits(namespace string, hosts []string) bool {
 	if len(s.running) >= maxAttempts {
 		return false
 	}
+	own := 0
 	for _, run := range s.running {
+		if run.attempt.wanted.secret.Namespace == namespace {
+			own++
+		}
 		if slices.ContainsFunc(hosts, func(host string) bool { return slices.Contains(run.attempt.hosts, host) }) {
 			return false
 		}
 	}
-	return true
+	return own < maxNamespaceAttempts
 }
 
 func (s *pool) start(ctx context.Context, key fsm.Key, a *attempt) {

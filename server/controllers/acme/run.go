@@ -43,6 +43,7 @@ type loop struct {
 	secrets   secrets
 	publisher *publisher
 	attempts  *pool
+	budgets   orderBudgets
 
 	settingsObject *fsm.Object
 	settings       acmestate.Settings
@@ -58,7 +59,8 @@ func Run(ctx context.Context, cfg Config) {
 	cfg.Log = cfg.Log.With("controller", component)
 	store := secrets{cfg.Store.View, cfg.Writer}
 	l := &loop{cfg: cfg, secrets: store, publisher: &publisher{secrets: store, serving: cfg.Serving, confirm: cfg.Confirm},
-		attempts: newPool(), resources: []string{certManagerCertificates, "namespaces"}, entries: map[fsm.Key]*entry{}}
+		attempts: newPool(), budgets: orderBudgets{},
+		resources: []string{certManagerCertificates, "namespaces"}, entries: map[fsm.Key]*entry{}}
 	for _, source := range cfg.Sources {
 		l.resources = append(l.resources, source.Resources...)
 	}
@@ -122,8 +124,7 @@ func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 	if l.attempts.pausedUntil.After(now) {
 		return seen, earliest(again, l.attempts.pausedUntil)
 	}
-	l.start(ctx, ready)
-	return seen, again
+	return seen, l.start(ctx, ready, now, again)
 }
 
 func (l *loop) pauseAfter(ctx context.Context, key fsm.Key, err error) {
@@ -133,14 +134,31 @@ func (l *loop) pauseAfter(ctx context.Context, key fsm.Key, err error) {
 	}
 }
 
-func (l *loop) start(ctx context.Context, ready []fsm.Key) {
+// start begins the attempts that have a place and a budget. It returns again, or the earlier time at which a budget has room.
+func (l *loop) start(ctx context.Context, ready []fsm.Key, now, again time.Time) time.Time {
 	slices.SortFunc(ready, func(a, b fsm.Key) int { return rank(l.entries[a].decision) - rank(l.entries[b].decision) })
+	var events []controllers.Planned
 	for _, key := range ready {
-		if e := l.entries[key]; l.attempts.admits(e.decision.order) {
-			l.attempts.start(ctx, key, &attempt{issuer: l.issuer, publisher: l.publisher, wanted: e.wanted,
-				current: e.decision.current, record: e.decision.record, hosts: e.decision.order})
+		e := l.entries[key]
+		d, namespace := e.decision, e.wanted.secret.Namespace
+		if !l.attempts.admits(namespace, d.order) {
+			continue
 		}
+		if costsOrder(d, l.settings, now) {
+			if next, ok := l.budgets.take(namespace, now); !ok {
+				if !e.waiting {
+					events = append(events, controllers.Planned{Key: key, Plan: reportWaiting(l.cfg.Store.View(), d.record)})
+				}
+				e.waiting, again = true, earliest(again, next)
+				continue
+			}
+		}
+		e.waiting = false
+		l.attempts.start(ctx, key, &attempt{issuer: l.issuer, publisher: l.publisher, wanted: e.wanted,
+			current: d.current, record: d.record, hosts: d.order})
 	}
+	controllers.CarryOut(ctx, l.cfg.Writer, component, l.cfg.Store.View, events, func(fsm.Key, error) {}) // Events never fail
+	return again
 }
 
 // rank puts open orders first, then renewals, then new certificates, and last the certificates that have failed.
