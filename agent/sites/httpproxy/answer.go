@@ -154,7 +154,7 @@ func (r *request) relay(answer *http.Response) {
 	var compressor *gzip.Writer
 	if r.settings.Compress || r.route.rule.spec.Compress {
 		if compressor = startCompression(r, answer, h); compressor != nil {
-			defer releaseCompressor(compressor)
+			defer releaseCompressor(compressor, r.route.rule.share)
 			out = compressor
 		}
 	}

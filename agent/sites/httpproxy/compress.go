@@ -19,7 +19,7 @@ const (
 
 var (
 	compressors     sync.Pool
-	busyCompressors atomic.Int32
+	busyCompressors atomic.Int64
 )
 
 // startCompression adjusts the headers and returns the writer for the body, or nil if the answer stays as it is.
@@ -32,7 +32,9 @@ func startCompression(r *request, answer *http.Response, h http.Header) *gzip.Wr
 	if r.in.Method == http.MethodHead || !acceptsGzip(strings.Join(r.in.Header["Accept-Encoding"], ",")) {
 		return nil
 	}
-	if busyCompressors.Add(1) > maxCompressors {
+	share := r.route.rule.share
+	if exceedsNamespaceShare(share.compressors.Add(1)-1, maxCompressors-busyCompressors.Add(1)) {
+		share.compressors.Add(-1)
 		busyCompressors.Add(-1)
 		return nil
 	}
@@ -49,8 +51,9 @@ func startCompression(r *request, answer *http.Response, h http.Header) *gzip.Wr
 	return gzip.NewWriter(r)
 }
 
-func releaseCompressor(w *gzip.Writer) {
+func releaseCompressor(w *gzip.Writer, s *share) {
 	compressors.Put(w)
+	s.compressors.Add(-1)
 	busyCompressors.Add(-1)
 }
 

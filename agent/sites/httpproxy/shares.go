@@ -18,7 +18,7 @@ const (
 
 // share counts what the sites of one namespace hold, so that they leave room for the sites of other namespaces.
 type share struct {
-	requests, mirrors, idle atomic.Int64
+	requests, mirrors, compressors, idle atomic.Int64
 	// A namespace does each kind of slow work on one processor at most.
 	hashing, matching, signing turn
 }
@@ -30,7 +30,7 @@ func (s *shares) of(namespace string) *share {
 }
 
 // exceedsNamespaceShare reports whether a namespace holds more than four times what is free. So a lone namespace gets four
-// fifths of a limit.
+// fifths of a limit. It is true if free is negative.
 func exceedsNamespaceShare(held, free int64) bool { return held > 4*free }
 
 // turn lets one goroutine work at a time, in the order of arrival.

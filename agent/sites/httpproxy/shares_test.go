@@ -84,6 +84,17 @@ func TestStalledMirrorsOfANamespaceLeaveRoomForOthers(t *testing.T) {
 	eventually(t, "the bystander's request is mirrored", copied.Load)
 }
 
+func TestANamespaceLeavesCompressorsForOthers(t *testing.T) {
+	s, tenant := twoNamespaces(t, routing.Rule{Backends: to("web"), Compress: true})
+	s.pods("web", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(strings.Repeat("text ", 100))) })
+	const held = maxCompressors - 8
+	tenant.compressors.Add(held)
+	busyCompressors.Add(held)
+	defer busyCompressors.Add(-held)
+	s.get("http://tenant.test", "Accept-Encoding: gzip").want(200, "Content-Encoding")
+	s.get("http://bystander.test", "Accept-Encoding: gzip").want(200, "Content-Encoding: gzip")
+}
+
 func TestCostlyPatternsRunInTheirNamespacesTurn(t *testing.T) {
 	s, tenant := twoNamespaces(t, routing.Rule{Status: 403, Match: routing.Match{PathType: routing.PathRegex, Path: "^/secret/a{0,1000}"}},
 		routing.Rule{Status: 200})
