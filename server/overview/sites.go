@@ -88,12 +88,11 @@ func checkKeptHosts(r *Report, in Input) {
 	}
 	const object = "configmap/" + external.RecordName
 	for _, t := range slices.SortedFunc(maps.Keys(record.Kept), external.Target.Compare) {
-		reason := fmt.Sprintf("the %s %s of the namespace %s still reaches the private address %s, as before the upgrade: "+
-			"list the address under %s in the ConfigMap %s, or drop the host's line",
+		reason := fmt.Sprintf("the %s %s in %s keeps %s from before the upgrade: list it under %s in %s, or delete its line",
 			t.Kind, t.Address(), t.Namespace, dualstack.Addrs(record.Kept[t]), feed.PrivateBackendsKey, feed.SettingsName)
 		if record.Pending(t) {
-			reason = fmt.Sprintf("the %s %s of the namespace %s may reach any private address until all serving nodes have looked it up: "+
-				"upgrade their agents, or drop the host's line", t.Kind, t.Address(), t.Namespace)
+			reason = fmt.Sprintf("the %s %s in %s may have any private address until all nodes have looked it up: "+
+				"upgrade them, or delete its line", t.Kind, t.Address(), t.Namespace)
 		}
 		r.add(Warning, external.RecordNamespace, object, reason, "kubectl edit "+object)
 	}

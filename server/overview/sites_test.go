@@ -13,10 +13,9 @@ func TestKeptHostsAreNamed(t *testing.T) {
 	record.Data[external.KeptKey] = "shop ExternalName nas.lan:80 192.168.1.5\nshop auth-url sso.lan:443"
 	c.Put(record)
 	const object = "warning configmap/holt-sites-external: "
-	wantProblems(t, input(c), object+"the ExternalName nas.lan:80 of the namespace shop still reaches the private address 192.168.1.5, "+
-		"as before the upgrade: list the address under private-backends in the ConfigMap holt-sites, or drop the host's line "+
-		"$ kubectl edit configmap/holt-sites-external -n kube-system",
-		object+"the auth-url sso.lan:443 of the namespace shop may reach any private address until")
+	wantProblems(t, input(c), object+"the ExternalName nas.lan:80 in shop keeps 192.168.1.5 from before the upgrade: "+
+		"list it under private-backends in holt-sites, or delete its line $ kubectl edit configmap/holt-sites-external -n kube-system",
+		object+"the auth-url sso.lan:443 in shop may have any private address until")
 }
 
 func TestARefusedHostIsAnError(t *testing.T) {
