@@ -29,7 +29,8 @@ type externalGuard struct {
 }
 
 func newExternalGuard(cfg Config) *externalGuard {
-	return &externalGuard{cfg: cfg, synced: make(chan struct{}), services: map[types.NamespacedName][]netip.Addr{}, exposed: map[netip.Addr]int{}}
+	return &externalGuard{cfg: cfg, synced: make(chan struct{}),
+		services: map[types.NamespacedName][]netip.Addr{}, exposed: map[netip.Addr]int{}}
 }
 
 func (g *externalGuard) configure(listed dualstack.Prefixes, record *external.Record, t *routing.Table) {

@@ -23,6 +23,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 func nodeAt(addresses ...string) *corev1.Node {
@@ -55,7 +56,8 @@ func TestDecisionsAboutExternalHosts(t *testing.T) {
 	g.noteServices([]servicefeed.Entry{{Name: types.NamespacedName{Name: "lb"}, Service: exposed}})
 	verdict := func(kind external.Kind, address string, port uint16) string {
 		addr := netip.MustParseAddr(address)
-		switch d := g.decide(external.Target{Namespace: "shop", Kind: kind, Host: "h", Port: port}, []netip.Addr{addr}, g.wantedPort(port)); {
+		target := external.Target{Namespace: "shop", Kind: kind, Host: "h", Port: port}
+		switch d := g.decide(target, []netip.Addr{addr}, g.wantedPort(port)); {
 		case len(d.allowed) == 0 && d.refusal.Private:
 			return "private"
 		case len(d.allowed) == 0:
@@ -79,7 +81,8 @@ func TestDecisionsAboutExternalHosts(t *testing.T) {
 			"0.0.0.0 :: 169.254.0.7 64:ff9b::169.254.0.7 fe80::7 224.0.0.1",
 	} {
 		for address := range strings.FieldsSeq(addresses) {
-			got := verdict(external.Name, address, 443) + " " + verdict(external.AuthURL, address, 443) + " " + verdict(external.AuthURL, address, 6443)
+			got := verdict(external.Name, address, 443) + " " + verdict(external.AuthURL, address, 443) + " " +
+				verdict(external.AuthURL, address, 6443)
 			if got != want {
 				t.Errorf("%s: %s, want %s", address, got, want)
 			}
@@ -157,7 +160,8 @@ func TestAnAuthURLOfTheClustersSitesStaysOnTheNode(t *testing.T) {
 func TestDeadNamesOfANamespaceDelayNoOtherNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hanging, fast atomic.Int64
-		ls := lookups{log: slog.New(slog.DiscardHandler), answered: func() {}, lookup: func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+		ls := lookups{log: slog.New(slog.DiscardHandler), answered: func() {}}
+		ls.lookup = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 			switch {
 			case strings.HasPrefix(host, "dead"):
 				hanging.Add(1)
@@ -168,7 +172,7 @@ func TestDeadNamesOfANamespaceDelayNoOtherNamespace(t *testing.T) {
 				return nil, &net.DNSError{IsTemporary: true}
 			}
 			return []netip.Addr{netip.MustParseAddr("198.51.100.1")}, ctx.Err()
-		}}
+		}
 		bystander, failing := external.Target{Namespace: "c", Host: "h"}, external.Target{Namespace: "c", Host: "failing"}
 		targets := map[external.Target]bool{bystander: true, failing: true}
 		for i := range 1000 {
@@ -191,4 +195,24 @@ func TestDeadNamesOfANamespaceDelayNoOtherNamespace(t *testing.T) {
 		ls.update(t.Context(), nil)
 		ls.wg.Wait()
 	})
+}
+
+func TestTheFirstTableWaitsForItsExternalNames(t *testing.T) {
+	for delay, want := range map[time.Duration]string{firstAnswersWait / 2: "[198.51.100.1:80]", time.Hour: "[]"} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := Config{Guard: testGuard(), Services: servicefeed.New(), Node: func() *corev1.Node { return nil }}
+			cfg.Guard.Lookup = func(ctx context.Context, network, host string) ([]netip.Addr, error) {
+				sleep.For(ctx, delay)
+				return testGuard().Lookup(ctx, network, host)
+			}
+			cfg.Services.SetService(nil, externalName("default", "x", "198.51.100.1.test"))
+			x := newExternals(cfg, newReporter(cfg))
+			go x.run(t.Context())
+			var got []netip.AddrPort
+			e := newEndpoints(cfg.Services, x, func(_ routing.EndpointsKey, addrs []netip.AddrPort) { got = addrs })
+			if e.add(map[routing.EndpointsKey]bool{{Namespace: "default", Service: "x", Port: "80"}: true}); fmt.Sprint(got) != want {
+				t.Errorf("after a lookup of %v the table has %v", delay, got)
+			}
+		})
+	}
 }

@@ -64,7 +64,8 @@ func (t Target) Address() string { return net.JoinHostPort(t.Host, strconv.Itoa(
 
 // Compare orders targets by their fields.
 func (t Target) Compare(o Target) int {
-	return cmp.Or(cmp.Compare(t.Namespace, o.Namespace), cmp.Compare(t.Kind, o.Kind), cmp.Compare(t.Host, o.Host), cmp.Compare(t.Port, o.Port))
+	return cmp.Or(cmp.Compare(t.Namespace, o.Namespace), cmp.Compare(t.Kind, o.Kind),
+		cmp.Compare(t.Host, o.Host), cmp.Compare(t.Port, o.Port))
 }
 
 // First returns at most n targets. The namespaces take turns, so the targets of one namespace displace no other namespace.

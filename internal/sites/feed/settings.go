@@ -87,7 +87,8 @@ func (s *Settings) set(key, value string) (err error) {
 		}
 		s.DefaultCertificate = types.NamespacedName{Namespace: namespace, Name: name}
 	default:
-		return errors.New("the keys are node-selector, proxy-protocol, trusted-proxies, private-backends, access-log, compress and default-certificate")
+		return errors.New("the keys are node-selector, proxy-protocol, trusted-proxies, private-backends, " +
+			"access-log, compress and default-certificate")
 	}
 	return err
 }

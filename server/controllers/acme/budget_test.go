@@ -63,11 +63,13 @@ func TestAWaitingOrderGetsOneEvent(t *testing.T) {
 	c := controllertest.New(t)
 	c.Create(site("s", "a.test"))
 	key, owner := acmestate.RecordKey("default", "s"), fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "s"}
-	l := &loop{cfg: Config{Store: c.Store, Writer: c.Writer}, attempts: newPool(), budgets: orderBudgets{"default": epoch.Add(orderBurst * orderInterval)},
+	l := &loop{cfg: Config{Store: c.Store, Writer: c.Writer}, attempts: newPool(),
+		budgets: orderBudgets{"default": epoch.Add(orderBurst * orderInterval)},
 		entries: map[fsm.Key]*entry{key: {wanted: &wanted{secret: testSecret},
 			decision: &decision{order: []string{"a.test"}, record: acmestate.Record{Secret: "s", Owners: []fsm.Key{owner}}}}}}
 	for range 2 {
-		if again := l.start(t.Context(), []fsm.Key{key}, epoch, epoch.Add(day)); again != epoch.Add(orderInterval) || len(l.attempts.running) > 0 {
+		again := l.start(t.Context(), []fsm.Key{key}, epoch, epoch.Add(day))
+		if again != epoch.Add(orderInterval) || len(l.attempts.running) > 0 {
 			t.Fatalf("the next pass is at %v, and %d attempts run", again, len(l.attempts.running))
 		}
 	}
