@@ -213,7 +213,7 @@ func (x *externals) dial(ctx context.Context, namespace, address string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	d := x.guard.decide(t, addrs, x.reporter.isOpen(t.Port))
+	d := x.guard.decide(t, addrs, x.guard.wantedPort(t.Port) && x.reporter.awaitPort(ctx, t.Port))
 	if len(d.allowed) == 0 {
 		return nil, fmt.Errorf("%s has only addresses that sites may not dial (%v): see holt why for the Ingress", address, addrs)
 	}

@@ -216,3 +216,15 @@ func TestTheFirstTableWaitsForItsExternalNames(t *testing.T) {
 		})
 	}
 }
+
+func TestAnAuthURLWaitsUntilItsPortIsOpenOrBlocked(t *testing.T) {
+	for want, report := range map[bool]feed.Report{true: {Ports: []uint16{80}}, false: {Blocked: map[uint16]string{80: "taken"}}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newReporter(Config{})
+			time.AfterFunc(time.Second, func() { r.set(report) })
+			if got := r.awaitPort(t.Context(), 80); got != want {
+				t.Errorf("%v: %v", report, got)
+			}
+		})
+	}
+}

@@ -16,11 +16,13 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
 	reportTimeout = 10 * time.Second
 	leaveTimeout  = time.Second
+	portPoll      = 5 * time.Millisecond
 )
 
 // reporter keeps the node's report in its Node. It has its own goroutine, so a slow server delays no table.
@@ -50,10 +52,15 @@ func (r *reporter) setFindings(f external.Findings) bool {
 	return !reflect.DeepEqual(f, ptr.Deref(r.findings.Swap(&f), external.Findings{}))
 }
 
-// isOpen reports whether sites have the port of this node.
-func (r *reporter) isOpen(port uint16) bool {
-	report := r.report.Load()
-	return report != nil && slices.Contains(report.Ports, port)
+// awaitPort reports whether sites have a wanted port of this node. It waits until the report names the port, because the
+// requests in the backlog of a starting agent come sooner.
+func (r *reporter) awaitPort(ctx context.Context, port uint16) bool {
+	for {
+		report := ptr.Deref(r.report.Load(), feed.Report{})
+		if open := slices.Contains(report.Ports, port); open || report.Blocked[port] != "" || !sleep.For(ctx, portPoll) {
+			return open
+		}
+	}
 }
 
 func (r *reporter) text() string {
