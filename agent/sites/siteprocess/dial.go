@@ -3,7 +3,7 @@ package siteprocess
 import (
 	"context"
 	"errors"
-	"hash/crc32"
+	"hash/maphash"
 	"net"
 	"os"
 	"sync"
@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	// The child spreads its dials over lanes by their address, so a host that does not answer delays few other hosts.
+	// The child spreads its dials over lanes by their address, so a host that does not answer delays few other hosts. A
+	// namespace has only a few lanes, and cannot choose them.
 	dialLanes, dialsPerLane = 64, 64
+	lanesOfNamespace        = 4
 	maxDialTime             = time.Minute
 	// maxDialText bounds each argument of a dial. A host name has at most 253 bytes.
 	maxDialText = 512
@@ -27,7 +29,7 @@ type dialed struct {
 
 // dialer dials for the child, in the agent.
 type dialer struct {
-	dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	dial    func(ctx context.Context, namespace, address string) (net.Conn, error)
 	results chan<- dialed
 	open    atomic.Int32
 	running sync.WaitGroup
@@ -44,7 +46,7 @@ func (d *dialer) start(ctx context.Context, r dialRequest) bool {
 		limited, cancel := context.WithTimeout(ctx, min(r.Timeout, maxDialTime))
 		defer cancel()
 		answer := dialed{dialResult{ID: r.ID}, noFD}
-		conn, err := d.dial(limited, r.Network, r.Address)
+		conn, err := d.dial(limited, r.Namespace, r.Address)
 		if err == nil {
 			answer.fd, err = detach(conn)
 		}
@@ -64,6 +66,7 @@ func (d *dialer) start(ctx context.Context, r dialRequest) bool {
 type remoteDialer struct {
 	send  func(report) error
 	lanes [dialLanes]chan struct{}
+	seed  maphash.Seed
 
 	mu      sync.Mutex
 	lastID  uint64
@@ -71,18 +74,22 @@ type remoteDialer struct {
 }
 
 func newRemoteDialer(send func(report) error) *remoteDialer {
-	d := &remoteDialer{send: send, pending: map[uint64]func(net.Conn, error){}}
+	d := &remoteDialer{send: send, seed: maphash.MakeSeed(), pending: map[uint64]func(net.Conn, error){}}
 	for i := range d.lanes {
 		d.lanes[i] = make(chan struct{}, dialsPerLane)
 	}
 	return d
 }
 
-func (d *remoteDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if max(len(network), len(address)) > maxDialText {
+func (d *remoteDialer) laneOf(namespace, address string) uint64 {
+	return (maphash.String(d.seed, namespace) + maphash.String(d.seed, address)%lanesOfNamespace) % dialLanes
+}
+
+func (d *remoteDialer) dial(ctx context.Context, namespace, address string) (net.Conn, error) {
+	if max(len(namespace), len(address)) > maxDialText {
 		return nil, errors.New("the host's name is too long")
 	}
-	lane := d.lanes[crc32.ChecksumIEEE([]byte(address))%dialLanes]
+	lane := d.lanes[d.laneOf(namespace, address)]
 	select {
 	case lane <- struct{}{}:
 	case <-ctx.Done():
@@ -93,7 +100,7 @@ func (d *remoteDialer) dial(ctx context.Context, network, address string) (net.C
 		err  error
 	}
 	answered := make(chan answer)
-	r := dialRequest{Network: network, Address: address, Timeout: maxDialTime}
+	r := dialRequest{Namespace: namespace, Address: address, Timeout: maxDialTime}
 	if deadline, ok := ctx.Deadline(); ok {
 		r.Timeout = time.Until(deadline)
 	}

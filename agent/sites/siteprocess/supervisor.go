@@ -29,7 +29,7 @@ const (
 type Config struct {
 	Launch Launch
 	// DialExternal is called for the child, with its arguments. See httpproxy.Config.
-	DialExternal func(ctx context.Context, network, address string) (net.Conn, error)
+	DialExternal func(ctx context.Context, namespace, address string) (net.Conn, error)
 	// Permits reports whether network policies let sites reach a backend. The child gets only such endpoints.
 	Permits func(backend netip.AddrPort) bool
 	// Changed is called when a child has begun to serve, or has ended. It must not block.

@@ -54,9 +54,9 @@ type report struct {
 
 // dialRequest has the arguments of Config.DialExternal.
 type dialRequest struct {
-	ID               uint64
-	Network, Address string
-	Timeout          time.Duration
+	ID                 uint64
+	Namespace, Address string
+	Timeout            time.Duration
 }
 
 const (
