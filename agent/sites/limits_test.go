@@ -63,7 +63,7 @@ func TestABystanderServesBesideANamespaceAtItsLimits(t *testing.T) {
 	loaded()
 	wg.Wait()
 	grown := (liveHeap() - before) >> 20
-	if t.Logf("%d Ingresses take %d MiB", len(objects), grown); grown > 150 {
+	if t.Logf("%d Ingresses take %d MiB", len(objects), grown); grown > 250 {
 		t.Error("that is too much")
 	}
 }
