@@ -79,7 +79,10 @@ func newFixture(t *testing.T, launch Launch) *fixture {
 		launch = (&Launcher{Command: []string{"holt", "sites"}, Node: "n1", Cgroup: f.cgroup, MemoryLimit: 64 << 20, Log: log}).Launch
 	}
 	f.Supervisor = New(Config{Launch: launch, Permits: func(netip.AddrPort) bool { return true }, Changed: func() {},
-		DialExternal: new(net.Dialer).DialContext, AccessLog: &f.accessLog, Log: log,
+		DialExternal: func(ctx context.Context, _, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		},
+		AccessLog: &f.accessLog, Log: log,
 		Warn: func(_, message string) { fmt.Fprintln(&f.events, message) }})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
