@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/server/admission/resourcequota"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rbac"
+	"github.com/holt-project/holt/server/controllers/externalhosts"
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 	"github.com/holt-project/holt/server/kinds"
@@ -64,7 +65,9 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 			admission.ACMESettings(),
 			admission.ServiceCIDRs(cfg.clusterCIDRs(), balancerRanges(cfg.LoadBalancerRanges), cfg.Bind, cfg.VirtualIP),
 			admission.LoadBalancerRanges(cfg.clusterCIDRs()),
+			admission.SiteSizes,
 			admission.Sites(),
+			externalhosts.Admission,
 			gateway.Admission(site.Gateways),
 			rbac.Guard(authz),
 		},

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net/netip"
 	"sync"
 
 	"github.com/holt-project/holt/server/admission"
@@ -10,6 +11,7 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/acme"
+	"github.com/holt-project/holt/server/controllers/externalhosts"
 	"github.com/holt-project/holt/server/controllers/nodehealth"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 	"github.com/holt-project/holt/server/controllers/storagemigration"
@@ -55,6 +57,8 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool.Confirm)...)
 		run(newWriter(chain), workloadControllers(m.kinds)...)
 		run(newWriter(chain), otherControllers(cfg, m.kinds, issuer, chain.Dynamic, c)...)
+		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,
+			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.VirtualIP) }}))
 		run(newWriter(chain), siteControllers(site)...)
 		run(newWriter(chain), serviceControllers(cfg, site)...)
 		wg.Go(func() { c.purger.Run(ctx) })
@@ -66,6 +70,19 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		wg.Go(func() { boot.KeepEndpoints(ctx, cfg.Name, m.gossip) })
 		wg.Go(func() { c.usage.Follow(ctx, m.store.View, autoscalers) })
 	}
+}
+
+// serverAddresses returns the addresses at which servers listen.
+func serverAddresses(members []consensus.Member, virtualIP netip.Addr) (addrs []netip.Addr) {
+	if virtualIP.IsValid() {
+		addrs = append(addrs, virtualIP)
+	}
+	for _, m := range members {
+		if addr, err := netip.ParseAddr(peers.Host(m.Address)); err == nil {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
 }
 
 // fencingSupport returns a function that asks all servers whether they know the fencing rules of this build.

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
@@ -153,6 +154,7 @@ func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 		}
 		objs = append(objs, clusterkeys.Secret(authority, f.GossipKey))
 		objs = append(objs, kinds.NewClusterDefaults()...)
+		objs = append(objs, external.Record{}.ConfigMap()) // before any Ingress, whose hosts would be kept
 		if b.cfg.Sites { // before any Ingress, which would look like another controller's
 			objs = append(objs, ingress.NewClass(true))
 		}
