@@ -34,7 +34,7 @@ func TestWhatCounts(t *testing.T) {
 		{"networkpolicies.networking.k8s.io", &networkingv1.NetworkPolicy{}, `spec: {
   ingress: [{ports: [{port: web}, {port: 1, endPort: 9}, {}], from: [{podSelector: {}}, {ipBlock: {except: [a, b]}}]}],
   egress: [{to: [{namespaceSelector: {matchLabels: {a: b}, matchExpressions: [{values: [a, b]}, {}]}}]}]}`,
-			map[string]int64{"policy-terms": 1 + 3 + 5, "policy-ranges": 5}},
+			map[string]int64{"policy-terms": 1 + 8 + 5, "policy-ranges": 5}},
 	} {
 		testkit.Must(t, yaml.UnmarshalStrict([]byte(c.manifest), c.obj))
 		got := map[string]int64{}

@@ -16,26 +16,29 @@ func overRules(p *networkingv1.NetworkPolicy, count func([]peer, []port) int) in
 		sum(p.Spec.Egress, func(r *networkingv1.NetworkPolicyEgressRule) int { return count(r.To, r.Ports) })
 }
 
-// policyTerms counts the parts that a node evaluates one by one: selectors, rules and named ports.
+// policyTerms counts the parts that become a rule or a set in the kernel, or that a node evaluates one by one. A rule's long
+// list of numbered ports or of blocks becomes a few sets, so it counts like a short list.
 func policyTerms(p *networkingv1.NetworkPolicy) int {
+	const shortList = 4
 	return selectorTerms(&p.Spec.PodSelector) + overRules(p, func(peers []peer, ports []port) int {
-		return 1 + sum(ports, named) + sum(peers, func(p *peer) int {
-			return selectorTerms(p.PodSelector) + selectorTerms(p.NamespaceSelector)
-		})
+		selectors := sum(peers, func(p *peer) int { return selectorTerms(p.PodSelector) + selectorTerms(p.NamespaceSelector) })
+		return 1 + selectors + sum(ports, named) + min(sum(ports, numbered), shortList) + min(sum(peers, blocks), shortList)
 	})
 }
 
-// policyRanges counts the parts that a node keeps in sorted sets: numbered ports and blocks of addresses.
+// policyRanges counts the parts that a node keeps in sorted sets.
 func policyRanges(p *networkingv1.NetworkPolicy) int {
-	return overRules(p, func(peers []peer, ports []port) int {
-		return len(ports) - sum(ports, named) + sum(peers, func(p *peer) int {
-			if p.IPBlock == nil {
-				return 0
-			}
-			return 1 + len(p.IPBlock.Except)
-		})
-	})
+	return overRules(p, func(peers []peer, ports []port) int { return sum(ports, numbered) + sum(peers, blocks) })
 }
+
+func blocks(p *peer) int {
+	if p.IPBlock == nil {
+		return 0
+	}
+	return 1 + len(p.IPBlock.Except)
+}
+
+func numbered(p *port) int { return 1 - named(p) }
 
 func named(p *port) int { return oneIf(p.Port != nil && p.Port.Type == intstr.String) }
 
