@@ -27,6 +27,7 @@ type Network struct {
 	wakeups   *wakeups
 
 	serviceRanges atomic.Pointer[dualstack.Prefixes]
+	failure       atomic.Pointer[error]
 
 	mu         sync.Mutex // one change of links and routes at a time; guards what follows
 	leases     []*leases  // in the order of the families

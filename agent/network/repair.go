@@ -50,6 +50,7 @@ func (n *Network) Run(ctx context.Context) error {
 			n.log.Error("the node's network cannot be restored yet; trying again", "error", err)
 		}
 		failure = fmt.Sprint(err)
+		n.failure.Store(&err)
 		sleep.For(ctx, repairPause)
 		select {
 		case <-n.wakeups.signal:
@@ -59,6 +60,14 @@ func (n *Network) Run(ctx context.Context) error {
 			full = true
 		case <-ctx.Done():
 		}
+	}
+	return nil
+}
+
+// Failure returns the error of Run's last pass: the kernel lacks a table, a rule or a route. A failed change causes a pass.
+func (n *Network) Failure() error {
+	if err := n.failure.Load(); err != nil {
+		return *err
 	}
 	return nil
 }

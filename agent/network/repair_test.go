@@ -177,3 +177,14 @@ func TestFirewallThatStartsLater(t *testing.T) {
 		t.Errorf("after Teardown:\n%s", rules)
 	}
 }
+
+func TestAFailedRepairIsReportedUntilItWorks(t *testing.T) {
+	t.Parallel()
+	n := oneNode(t)
+	n.setup(t)
+	n.run(t)
+	n.Shell(t, "ip addr del 192.0.2.1/24 dev up0")
+	await(t, "the failure is reported", func() bool { return n.net.Failure() != nil })
+	n.Shell(t, "ip addr add 192.0.2.1/24 dev up0")
+	await(t, "the failure is over", func() bool { return n.net.Failure() == nil })
+}

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// socketBuffer bounds a transaction, which must be sent in one piece. It allows a million elements.
-	socketBuffer   = 16 << 20
+	// socketBuffer bounds a transaction, which must be sent in one piece, and the kernel's answers, which all arrive before the
+	// first is read. Each rule gets an echo and an acknowledgement, about 1.3 KB together. Only the bytes in use take memory.
+	socketBuffer   = 512 << 20
 	netlinkTimeout = time.Minute
 	// passesAfterChange is two, because the kernel raises its generation a moment before a transaction is visible.
 	passesAfterChange = 2
