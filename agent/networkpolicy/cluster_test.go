@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/nftables"
@@ -53,7 +54,8 @@ type node struct {
 	proxy    *proxy.Proxy
 	enforcer *networkpolicy.Enforcer
 	watching bool
-	refusal  error // of the kernel
+	refusal  atomic.Pointer[error] // of the kernel
+	stall    func()                // runs before each transaction, unless nil
 }
 
 // cluster has two dual-stack nodes, a machine outside, and the pods a, b and c in each of the namespaces x, y and z.
@@ -131,7 +133,13 @@ func (c *cluster) newEnforcer(t *testing.T, n *node) *networkpolicy.Enforcer {
 	e, err := networkpolicy.New(networkpolicy.Config{NodeIPs: n.host.addrs, PodCIDRs: dualstack.PodSubnets(n.object), DNS: dnsAddr.Addr(),
 		ProxyMark: network.LocalMark, Enter: n.host.ns.Do,
 		Transact: func(build func(*nftables.Conn) error) error {
-			return n.net.Transact(func(c *nftables.Conn) error { return errors.Join(build(c), n.refusal) })
+			if n.stall != nil {
+				n.stall()
+			}
+			if refusal := n.refusal.Load(); refusal != nil {
+				return *refusal
+			}
+			return n.net.Transact(build)
 		},
 		LocalPods: func() map[string]networkpolicy.LocalPod {
 			local := map[string]networkpolicy.LocalPod{}
@@ -163,7 +171,11 @@ func (c *cluster) newEnforcer(t *testing.T, n *node) *networkpolicy.Enforcer {
 func (c *cluster) sync(t *testing.T) {
 	t.Helper()
 	for _, n := range c.nodes {
-		testkit.Must(t, networkpolicy.AwaitPolicies(t.Context(), nil, n.enforcer, nil, true))
+		err := n.enforcer.Sync()
+		if errors.Is(err, networkpolicy.ErrIncomplete) { // the first policy has started the watch of peers
+			err = n.enforcer.Sync()
+		}
+		testkit.Must(t, err)
 	}
 }
 

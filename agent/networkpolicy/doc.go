@@ -9,6 +9,8 @@
 //   - Without a policy in the cluster there is no table, and no watch of pods or namespaces.
 //   - The table changes only from complete lists, and in one transaction. It stays when the agent ends.
 //   - After a successful Sync, the table and Permits agree with every change that was queued before.
+//   - The table has no rule of a namespace that exceeds a limit on this node. It drops the packets of that namespace's
+//     isolated pods, and Failure says so. Permits still follows the policies.
 //
 // All methods of Enforcer may be called concurrently. Only Sync, Repair and Run wait for the kernel.
 package networkpolicy

@@ -5,15 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/sleep"
@@ -57,12 +59,17 @@ type Enforcer struct {
 
 	changed chan struct{}
 
+	failure atomic.Pointer[error]
+
 	isolated *isolatedLinks // nil unless New has read a table
 
 	queueMu sync.Mutex
 	queue   []func()
 
-	// A writer of the model holds both locks, and a reader holds either.
+	// tableMu comes before mu, and guards the ruleset's table. A transaction holds only tableMu, so the model can change meanwhile.
+	tableMu sync.Mutex
+
+	// A writer of the model holds mu and modelMu, and a reader holds either.
 	modelMu sync.RWMutex
 	model   *model
 	open    openPods // decides in place of the model while the table is inherited
@@ -70,7 +77,7 @@ type Enforcer struct {
 	mu           sync.Mutex // guards what follows
 	destinations map[destination][]netip.AddrPort
 	localPods    map[string]LocalPod
-	ruleset      *ruleset // nil unless enforcing
+	ruleset      *ruleset // nil without a table; a writer holds tableMu too
 	stopPeers    func()   // nil unless peers are watched
 
 	policiesListed, peersListed, podsCurrent bool
@@ -84,6 +91,7 @@ func New(cfg Config, log *slog.Logger) (*Enforcer, error) {
 	e := &Enforcer{cfg: cfg, log: log, wake: make(chan struct{}, 1), ready: make(chan struct{}), model: newModel(cfg.PodCIDRs),
 		destinations: map[destination][]netip.AddrPort{}}
 	e.changed = make(chan struct{}, 1)
+	e.failure.Store(new(error))
 	e.model.setEndpoint(key{source: fromDNS}, dnsEndpoint(cfg.DNS))
 	var exists bool
 	if err := cfg.Enter(func() (err error) { exists, err = tableExists(&nftables.Conn{}); return err }); err != nil {
@@ -174,9 +182,56 @@ func (e *Enforcer) Run(ctx context.Context) {
 
 // Sync applies the queued changes now.
 func (e *Enforcer) Sync() error {
+	e.tableMu.Lock()
+	defer e.tableMu.Unlock()
+	err := e.updateRuleset()
+	if errors.Is(err, ErrIncomplete) {
+		return err
+	}
+	var excess error
+	if e.ruleset != nil {
+		err, excess = e.ruleset.table.commit(e.cfg.Transact), e.ruleset.excess()
+		e.forget(e.ruleset.staleLocal) // also after an error, because pods without policies start then
+	}
+	if err != nil {
+		err = fmt.Errorf("write the nftables table %s: %w", TableName, err)
+	}
+	e.failure.Store(new(errors.Join(err, excess)))
+	return err
+}
+
+// Failure says which policies the kernel lacks after the last Sync, or is nil.
+func (e *Enforcer) Failure() error { return *e.failure.Load() }
+
+// updateRuleset leaves no ruleset without a policy. The caller holds tableMu.
+func (e *Enforcer) updateRuleset() error {
 	defer e.noteChange()
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	defer func() { e.model.touched = map[netip.Addr]bool{} }() // a new ruleset reads the whole model
+	if err := e.updateModel(); err != nil {
+		return err
+	}
+	if e.model.policies == 0 {
+		return e.stop()
+	}
+	if e.ruleset == nil {
+		e.ruleset = newRuleset(e.cfg, e.model, e.destinations)
+	}
+	e.ruleset.update()
+	return nil
+}
+
+// syncModel applies the queued changes to Permits, and does not wait for a transaction.
+func (e *Enforcer) syncModel() error {
+	defer e.noteChange()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.updateModel()
+}
+
+// updateModel fails only with ErrIncomplete. The caller holds mu.
+func (e *Enforcer) updateModel() error {
 	e.queueMu.Lock()
 	queue := e.queue
 	e.queue = nil
@@ -186,23 +241,24 @@ func (e *Enforcer) Sync() error {
 		change()
 		e.modelMu.Unlock()
 	}
-	defer func() { e.model.touched = map[netip.Addr]bool{} }() // a new ruleset reads the whole model
 	if e.model.policies > 0 && e.stopPeers == nil {
 		e.stopPeers = e.cfg.WatchPeers(e)
 	}
-	var err error
-	switch {
-	case e.policiesListed && e.model.policies == 0:
-		err = e.stop()
-	case e.policiesListed && e.peersListed:
-		err = e.enforce()
-	default:
+	if !e.policiesListed || e.model.policies > 0 && !e.peersListed {
 		e.followInheritedTable()
 		return ErrIncomplete
 	}
-	if err != nil {
-		return fmt.Errorf("write the nftables table %s: %w", TableName, err)
+	if e.model.policies == 0 {
+		return nil
 	}
+	if !e.podsCurrent {
+		pods := e.cfg.LocalPods()
+		e.modelMu.Lock()
+		e.model.setLocalPods(e.localPods, pods)
+		e.modelMu.Unlock()
+		e.localPods, e.podsCurrent = pods, true
+	}
+	e.setMode(enforcing)
 	return nil
 }
 
@@ -236,26 +292,6 @@ func (e *Enforcer) stop() error {
 	return nil
 }
 
-func (e *Enforcer) enforce() error {
-	if !e.podsCurrent {
-		pods := e.cfg.LocalPods()
-		e.modelMu.Lock()
-		e.model.setLocalPods(e.localPods, pods)
-		e.modelMu.Unlock()
-		e.localPods, e.podsCurrent = pods, true
-	}
-	e.setMode(enforcing)
-	if e.ruleset == nil {
-		e.ruleset = newRuleset(e.cfg, e.model, e.destinations)
-	}
-	e.ruleset.update()
-	if err := e.ruleset.table.commit(e.cfg.Transact); err != nil {
-		return err
-	}
-	e.forget(e.ruleset.staleLocal)
-	return nil
-}
-
 // forgetRemotePods runs apart from Sync, because it reads all tracked connections of the node.
 func (e *Enforcer) forgetRemotePods() {
 	var stale addrSet
@@ -274,23 +310,33 @@ func (e *Enforcer) forget(stale addrSet) {
 	clear(stale)
 }
 
-// Has reports whether a Sync has applied exactly these policies to the namespace.
-func (e *Enforcer) Has(namespace string, policies []networkingv1.NetworkPolicy) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	var have map[string]*policy
-	if ns := e.model.namespaces[namespace]; ns != nil && e.ruleset != nil && e.ruleset.table.installed {
-		have = ns.policies
+// knows reports whether the model has exactly these policies of the namespace.
+func (e *Enforcer) knows(namespace string, policies []networkingv1.NetworkPolicy) bool {
+	want := map[string]string{}
+	for i := range policies {
+		want[policies[i].Name] = policyID(&policies[i])
 	}
-	return len(have) == len(policies) && !slices.ContainsFunc(policies, func(np networkingv1.NetworkPolicy) bool {
-		return have[np.Name] == nil || have[np.Name].id != compile(&np).id
-	})
+	e.modelMu.RLock()
+	defer e.modelMu.RUnlock()
+	return maps.EqualFunc(e.model.policiesOf(namespace), want, func(p *policy, id string) bool { return p.id == id })
+}
+
+// selects reports whether a policy selects the pod.
+func (e *Enforcer) selects(pod *corev1.Pod) bool {
+	e.modelMu.RLock()
+	defer e.modelMu.RUnlock()
+	for _, p := range e.model.policiesOf(pod.Namespace) {
+		if p.subjects.pods.Matches(labels.Set(pod.Labels)) {
+			return true
+		}
+	}
+	return false
 }
 
 // Repair writes the table again if another program has changed it.
 func (e *Enforcer) Repair(read *nftables.Conn) (restored bool, err error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+	e.tableMu.Lock()
+	defer e.tableMu.Unlock()
 	if e.ruleset == nil || e.ruleset.table.installed && e.ruleset.table.intact(read) {
 		return false, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
@@ -11,6 +12,15 @@ import (
 
 // loopback is the link by which the node's own programs reach the proxy.
 const loopback = "lo"
+
+// The gate's work is the product of pods, destinations, backends and rules, which no namespace's limit bounds. A destination
+// beyond these bounds is unchecked: all clients reach the proxy, which resets the clients that Permits refuses.
+const (
+	mostGateSteps   = 10_000_000 // terms in one update
+	mostGateSize    = 200_000    // elements
+	elementsPerRule = 50
+	recheckPause    = time.Minute
+)
 
 // destination is what the proxy intercepts. An unspecified address means all addresses of the node.
 type destination struct {
@@ -41,6 +51,11 @@ type gate struct {
 
 	changedClients   map[string]bool
 	changedFrontends map[*frontend]bool
+
+	unchecked map[*frontend]bool
+	rechecked time.Time
+	steps     int64 // of this update
+	size      int   // in elements
 }
 
 type frontend struct {
@@ -48,6 +63,7 @@ type frontend struct {
 	backends  []netip.AddrPort
 	open      bool            // some backend admits every client
 	permitted map[string]bool // the links that have an element
+	chainSize int             // of the chain for other clients, in elements
 }
 
 func newGate(cfg Config, m *model, t *table) *gate {
@@ -55,7 +71,8 @@ func newGate(cfg Config, m *model, t *table) *gate {
 		restricted: t.set("restricted", inputLink), hairpins: t.set("hairpins", inputLink, outputLink),
 		clients:   map[string]*endpoint{loopback: {addrs: cfg.NodeIPs}},
 		frontends: map[destination]*frontend{}, byBackend: map[netip.Addr]map[*frontend]bool{},
-		changedClients: map[string]bool{}, changedFrontends: map[*frontend]bool{}}
+		changedClients: map[string]bool{}, changedFrontends: map[*frontend]bool{},
+		unchecked: map[*frontend]bool{}, rechecked: time.Now()}
 }
 
 // sets returns the permitted pairs of link and destination, the map from a destination to its chain for all other
@@ -147,46 +164,111 @@ func (g *gate) setDestination(d destination, backends []netip.AddrPort) {
 
 // update decides again about each pair whose client or backends have changed.
 func (g *gate) update() {
+	g.steps = 0
 	for addr := range g.model.touched {
-		for f := range g.byBackend[addr] {
-			g.changedFrontends[f] = true
-		}
+		maps.Copy(g.changedFrontends, g.byBackend[addr])
+	}
+	if len(g.unchecked) > 0 && time.Since(g.rechecked) > recheckPause {
+		g.rechecked = time.Now()
+		maps.Copy(g.changedFrontends, g.unchecked)
 	}
 	for link := range g.changedClients {
 		for _, f := range g.frontends {
-			if !g.changedFrontends[f] || g.clients[link] == nil {
-				g.decide(link, f)
+			if g.clients[link] == nil {
+				g.permit(link, f, false)
+			} else if !g.changedFrontends[f] && !g.unchecked[f] && !g.decide(link, f) {
+				g.changedFrontends[f] = true
 			}
 		}
 	}
 	for f := range g.changedFrontends {
-		var rules map[string]*rule
-		rules, f.open = g.model.outsideClients(f.protocol, f.backends)
-		for link := range g.clients {
-			g.decide(link, f)
-		}
-		family := familyOf(f.addr.Addr())
-		if _, others, _ := g.sets(family, f.addr.Addr().IsUnspecified()); len(f.backends) > 0 {
-			g.table.put(others, f.key(), g.othersChain(family, rules, f.open))
-		} else {
-			g.table.keep(others, f.key(), false)
-			delete(g.frontends, f.destination)
-		}
+		g.updateFrontend(f)
 	}
 	g.changedClients, g.changedFrontends = map[string]bool{}, map[*frontend]bool{}
 }
 
-func (g *gate) decide(link string, f *frontend) {
-	want := false
-	if client := g.clients[link]; client != nil && (!f.open || client.isolated(egress)) {
-		from := client.addrs.For(f.addr.Addr())
-		want = slices.ContainsFunc(f.backends, func(b netip.AddrPort) bool { return g.model.permits(from, f.protocol, b, false) })
+func (g *gate) updateFrontend(f *frontend) {
+	_, others, _ := g.sets(familyOf(f.addr.Addr()), f.addr.Addr().IsUnspecified())
+	delete(g.unchecked, f)
+	if len(f.backends) > 0 {
+		if chain := g.check(f); chain != nil {
+			g.table.put(others, f.key(), chain)
+			return
+		}
 	}
+	for link := range f.permitted {
+		g.permit(link, f, false)
+	}
+	g.size, f.chainSize = g.size-f.chainSize, 0
+	if len(f.backends) == 0 {
+		g.table.keep(others, f.key(), false)
+		delete(g.frontends, f.destination)
+		return
+	}
+	g.unchecked[f] = true
+	g.table.put(others, f.key(), g.table.chain("unchecked", func(c *object) { c.rule(accept) }))
+}
+
+// check decides about all clients of the frontend, and returns the chain for the other clients. It returns nil beyond a bound.
+func (g *gate) check(f *frontend) *object {
+	for _, b := range f.backends {
+		if !g.spend(g.model.at(b.Addr()).terms(ingress)) {
+			return nil
+		}
+	}
+	var rules map[string]*rule
+	rules, f.open = g.model.outsideClients(f.protocol, f.backends)
+	g.size, f.chainSize = g.size-f.chainSize, 0
+	for _, r := range rules {
+		f.chainSize += elementsPerRule + len(r.blocks)
+	}
+	if g.size += f.chainSize; g.size > mostGateSize {
+		return nil
+	}
+	for link := range g.clients {
+		if !g.decide(link, f) {
+			return nil
+		}
+	}
+	return g.othersChain(familyOf(f.addr.Addr()), rules, f.open)
+}
+
+// spend counts a decision about so many terms, and reports whether this update may make it.
+func (g *gate) spend(terms int64) bool {
+	g.steps += 1 + terms
+	return g.steps <= mostGateSteps
+}
+
+// decide returns false beyond a bound.
+func (g *gate) decide(link string, f *frontend) bool {
+	want := false
+	if client := g.clients[link]; !f.open || client.isolated(egress) {
+		from := client.addrs.For(f.addr.Addr())
+		for i := 0; i < len(f.backends) && !want; i++ {
+			b := f.backends[i]
+			if g.steps > mostGateSteps || !g.spend(client.terms(egress)+g.model.at(b.Addr()).terms(ingress)) {
+				return false
+			}
+			want = g.model.permits(from, f.protocol, b, false)
+		}
+	}
+	if want && !f.permitted[link] && g.size >= mostGateSize {
+		return false
+	}
+	g.permit(link, f, want)
+	return true
+}
+
+func (g *gate) permit(link string, f *frontend, want bool) {
 	if want == f.permitted[link] {
 		return
 	}
-	if f.permitted[link] = true; !want {
+	if want {
+		f.permitted[link] = true
+		g.size++
+	} else {
 		delete(f.permitted, link)
+		g.size--
 	}
 	permitted, _, _ := g.sets(familyOf(f.addr.Addr()), f.addr.Addr().IsUnspecified())
 	g.table.keep(permitted, linkKey(link)+f.key(), want)

@@ -22,7 +22,7 @@ type LocalPod struct {
 	Pod *corev1.Pod
 }
 
-// enqueue leaves a change for the next Sync, which calls it with both locks held.
+// enqueue leaves a change for updateModel, which calls it with mu and modelMu held.
 func (e *Enforcer) enqueue(change func()) {
 	e.queueMu.Lock()
 	e.queue = append(e.queue, change)
@@ -43,10 +43,10 @@ func (e *Enforcer) SetPolicy(old, now *networkingv1.NetworkPolicy) {
 	e.enqueue(func() { e.model.setPolicy(np.Namespace, np.Name, p) })
 }
 
-// SetNamespace takes a namespace's labels.
+// SetNamespace takes a namespace's labels and limits.
 func (e *Enforcer) SetNamespace(old, now *corev1.Namespace) {
 	ns := cmp.Or(now, old)
-	e.enqueue(func() { e.model.setNamespace(ns.Name, now != nil, ns.Labels) })
+	e.enqueue(func() { e.model.setNamespace(ns.Name, now != nil, ns.Labels, ns.Annotations) })
 }
 
 // SetPeer takes a pod of any node.

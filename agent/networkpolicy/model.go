@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/holt-project/holt/internal/contract/limits"
 	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
 )
@@ -41,6 +42,8 @@ type namespace struct {
 	labels    labels.Set
 	policies  map[string]*policy
 	endpoints map[key]*endpoint
+
+	mostTerms, mostRanges int64 // the limits of its policies
 }
 
 // model holds policies and endpoints, and decides about connections.
@@ -64,12 +67,20 @@ func newModel(subnets []netip.Prefix) *model {
 func (m *model) change(name string, f func(*namespace)) {
 	ns := m.namespaces[name]
 	if ns == nil {
-		ns = &namespace{policies: map[string]*policy{}, endpoints: map[key]*endpoint{}}
+		ns = &namespace{policies: map[string]*policy{}, endpoints: map[key]*endpoint{},
+			mostTerms: limits.PolicyTerms.Default, mostRanges: limits.PolicyRanges.Default}
 		m.namespaces[name] = ns
 	}
 	if f(ns); !ns.known && len(ns.policies)+len(ns.endpoints) == 0 {
 		delete(m.namespaces, name)
 	}
+}
+
+func (m *model) policiesOf(namespace string) map[string]*policy {
+	if ns := m.namespaces[namespace]; ns != nil {
+		return ns.policies
+	}
+	return nil
 }
 
 func (m *model) touch(e *endpoint) {
@@ -78,10 +89,11 @@ func (m *model) touch(e *endpoint) {
 	}
 }
 
-func (m *model) setNamespace(name string, known bool, set labels.Set) {
+func (m *model) setNamespace(name string, known bool, set labels.Set, annotations map[string]string) {
+	terms, ranges := limits.PolicyTerms.In(annotations), limits.PolicyRanges.In(annotations)
 	m.change(name, func(ns *namespace) {
-		if ns.known != known || !maps.Equal(ns.labels, set) {
-			ns.known, ns.labels = known, set
+		if ns.known != known || !maps.Equal(ns.labels, set) || ns.mostTerms != terms || ns.mostRanges != ranges {
+			ns.known, ns.labels, ns.mostTerms, ns.mostRanges = known, set, terms, ranges
 			for _, e := range ns.endpoints {
 				m.touch(e)
 			}
@@ -102,7 +114,7 @@ func (m *model) setPolicy(namespaceName, name string, p *policy) {
 		}
 		m.policies += len(ns.policies)
 		for k, e := range ns.endpoints {
-			for d := range directions {
+			for d := ingress; old != nil && d < directions; d++ {
 				if i := slices.Index(e.policies[d], old); i >= 0 {
 					e.policies[d] = slices.Delete(e.policies[d], i, i+1)
 					m.touch(e)
@@ -183,7 +195,7 @@ func (m *model) forgetPeers() {
 		}
 	}
 	for name := range m.namespaces {
-		m.setNamespace(name, false, nil)
+		m.setNamespace(name, false, nil, nil)
 	}
 }
 
@@ -204,6 +216,16 @@ func (e *endpoint) isolated(d direction) bool {
 	return e != nil && (len(e.policies[d]) > 0 || e.link != "" && e.pod == nil)
 }
 
+// terms estimates the work of a decision about the endpoint's traffic.
+func (e *endpoint) terms(d direction) (n int64) {
+	if e != nil {
+		for _, p := range e.policies[d] {
+			n += p.terms
+		}
+	}
+	return n
+}
+
 // permits reports whether both the client's egress and the server's ingress allow a connection.
 func (m *model) permits(from netip.Addr, protocol uint8, to netip.AddrPort, site bool) bool {
 	client, server := m.at(from), m.at(to.Addr())
@@ -213,7 +235,7 @@ func (m *model) permits(from netip.Addr, protocol uint8, to netip.AddrPort, site
 	allows := func(subject *endpoint, d direction, addr netip.Addr, peer *endpoint) bool {
 		return !subject.isolated(d) || slices.ContainsFunc(subject.policies[d], func(p *policy) bool {
 			return slices.ContainsFunc(p.rules[d], func(r *rule) bool {
-				return r.matchesPort(protocol, to.Port(), server) && r.matchesPeer(addr, peer, site)
+				return r.ports.matches(protocol, to.Port(), server) && r.matchesPeer(addr, peer, site)
 			})
 		})
 	}
@@ -233,7 +255,7 @@ func (m *model) outsideClients(protocol uint8, backends []netip.AddrPort) (rules
 		}
 		for _, p := range server.policies[ingress] {
 			for _, r := range p.rules[ingress] {
-				if !r.matchesPort(protocol, backend.Port(), server) {
+				if !r.ports.matches(protocol, backend.Port(), server) {
 					continue
 				}
 				if r.anyPeer {

@@ -4,17 +4,14 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
 
-	"golang.org/x/sys/unix"
-	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/contract/limits"
 )
 
 // sitesLabel, in the namespaceSelector of an ingress rule, stands for the agents that serve Ingresses and Gateways.
@@ -36,6 +33,8 @@ type policy struct {
 	subjects selector
 	isolates [directions]bool
 	rules    [directions][]*rule
+
+	terms, ranges int64 // as the limits of a namespace count them
 }
 
 type rule struct {
@@ -44,7 +43,7 @@ type rule struct {
 	sites     bool
 	selectors []selector
 	blocks    ranges
-	ports     []port // empty means all traffic
+	ports     *portSet // nil means all traffic
 }
 
 // selector selects pods of one namespace, or of the namespaces that match.
@@ -53,16 +52,15 @@ type selector struct {
 	namespaces, pods labels.Selector
 }
 
-// port is a name or a range.
-type port struct {
-	protocol    uint8
-	name        string
-	first, last uint16
+func policyID(np *networkingv1.NetworkPolicy) string {
+	return fmt.Sprintf("%s/%.100s/%s", np.Namespace, np.Name, digest(np.Name, &np.Spec))
 }
 
 func compile(np *networkingv1.NetworkPolicy) *policy {
 	p := &policy{
-		id:       fmt.Sprintf("%s/%.100s/%s", np.Namespace, np.Name, digest(np.Name, &np.Spec)),
+		id:       policyID(np),
+		terms:    limits.PolicyTerms.Count(np),
+		ranges:   limits.PolicyRanges.Count(np),
 		subjects: selector{namespace: np.Namespace, pods: compileSelector(&np.Spec.PodSelector)},
 	}
 	p.isolates[ingress] = slices.Contains(np.Spec.PolicyTypes, networkingv1.PolicyTypeIngress)
@@ -77,7 +75,7 @@ func compile(np *networkingv1.NetworkPolicy) *policy {
 }
 
 func compileRule(namespace string, d direction, peers []networkingv1.NetworkPolicyPeer, ports []networkingv1.NetworkPolicyPort) *rule {
-	r := &rule{anyPeer: len(peers) == 0}
+	r := &rule{anyPeer: len(peers) == 0, ports: compilePorts(ports)}
 	scope := "" // rules of different namespaces share their sets unless a peer depends on the namespace
 	for _, peer := range peers {
 		switch {
@@ -91,18 +89,6 @@ func compileRule(namespace string, d direction, peers []networkingv1.NetworkPoli
 		}
 	}
 	r.blocks, r.peersID = merge(r.blocks), digest(scope, r.sites, peers)
-	for _, p := range ports {
-		out := port{protocol: protocolNumber(ptr.Deref(p.Protocol, corev1.ProtocolTCP))}
-		switch {
-		case p.Port == nil:
-			out.last = math.MaxUint16
-		case p.Port.Type == intstr.String:
-			out.name = p.Port.StrVal
-		default:
-			out.first, out.last = uint16(p.Port.IntVal), uint16(ptr.Deref(p.EndPort, p.Port.IntVal))
-		}
-		r.ports = append(r.ports, out)
-	}
 	return r
 }
 
@@ -115,16 +101,6 @@ func compileSelector(s *metav1.LabelSelector) labels.Selector {
 		return labels.Nothing()
 	}
 	return compiled
-}
-
-func protocolNumber(p corev1.Protocol) uint8 {
-	switch p {
-	case corev1.ProtocolUDP:
-		return unix.IPPROTO_UDP
-	case corev1.ProtocolSCTP:
-		return unix.IPPROTO_SCTP
-	}
-	return unix.IPPROTO_TCP
 }
 
 // digest names a content. It is long enough that no tenant can find a content with another tenant's name.
@@ -155,24 +131,30 @@ func (r *rule) matchesPeer(addr netip.Addr, e *endpoint, site bool) bool {
 	return r.anyPeer || r.blocks.contains(addr) || r.selects(e, site)
 }
 
-func (r *rule) matchesPort(protocol uint8, number uint16, server *endpoint) bool {
-	return len(r.ports) == 0 || slices.ContainsFunc(r.ports, func(p port) bool {
-		if p.name != "" {
-			return p.protocol == protocol && slices.Contains(p.numbers(server), number)
-		}
-		return p.protocol == protocol && p.first <= number && number <= p.last
-	})
+// memberFunc returns the elements that an endpoint's address has in a set.
+type memberFunc func(netip.Addr, *endpoint) []string
+
+// selectedPeers is the memberFunc of the peers that the rule's blocks lack.
+func (r *rule) selectedPeers(addr netip.Addr, e *endpoint) []string {
+	if !r.blocks.contains(addr) && r.selects(e, true) {
+		return []string{addrKey(addr)}
+	}
+	return nil
 }
 
-// numbers resolves a named port. Two containers of a pod may use one name.
-func (p port) numbers(server *endpoint) (numbers []uint16) {
-	if server == nil || server.pod == nil {
-		return nil
-	}
-	for _, have := range server.pod.Ports {
-		if have.Name == p.name && protocolNumber(have.Protocol) == p.protocol {
-			numbers = append(numbers, have.Number)
+// namedPorts returns the memberFunc of the servers' ports that a rule of the policy names.
+func (p *policy) namedPorts(d direction, r *rule) memberFunc {
+	return func(addr netip.Addr, e *endpoint) (elements []string) {
+		if d == ingress && (e.link == "" || !p.subjects.matches(e)) || d == egress && !r.matchesPeer(addr, e, false) {
+			return nil
 		}
+		for _, port := range r.ports.named {
+			for _, number := range port.numbers(e) {
+				elements = append(elements, destination{port.protocol, netip.AddrPortFrom(addr, number)}.key())
+			}
+		}
+		return elements
 	}
-	return numbers
 }
+
+func (p *policy) ruleName(d direction, i int) string { return fmt.Sprint(d, "/", p.id, "/", i) }

@@ -25,6 +25,7 @@ type ruleset struct {
 	links  map[string]bool          // of all local pods
 	groups map[*object]*group       // the sets that follow endpoints
 	owners map[netip.Addr]types.UID // of the addresses that are local or have been in a group
+	loads  map[string]load          // of the namespaces with local pods
 	// The connections of these addresses belong to former pods.
 	staleLocal, staleRemote addrSet
 }
@@ -32,14 +33,14 @@ type ruleset struct {
 // group fills a set from the endpoints.
 type group struct {
 	family   *family
-	elements func(netip.Addr, *endpoint) []string
+	elements memberFunc
 	members  map[netip.Addr][]string
 }
 
 func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrPort) *ruleset {
 	t := newTable()
 	r := &ruleset{model: m, table: t, links: map[string]bool{}, groups: map[*object]*group{}, owners: map[netip.Addr]types.UID{},
-		staleLocal: addrSet{}, staleRemote: addrSet{}}
+		loads: map[string]load{}, staleLocal: addrSet{}, staleRemote: addrSet{}}
 	t.removed = func(o *object) { delete(r.groups, o) }
 	for _, subnet := range cfg.PodCIDRs {
 		r.families = append(r.families, familyOf(subnet.Addr()))
@@ -98,6 +99,12 @@ func (r *ruleset) overlayChain() *object {
 // update brings the table up to the model's touched addresses.
 func (r *ruleset) update() {
 	for addr := range r.model.touched {
+		if e := r.model.at(addr); e != nil && e.link != "" {
+			r.links[e.link] = true
+		}
+	}
+	r.reweigh()
+	for addr := range r.model.touched {
 		e := r.model.at(addr)
 		if owner, ok := r.owners[addr]; ok && owner != e.uid() {
 			delete(r.owners, addr)
@@ -112,7 +119,6 @@ func (r *ruleset) update() {
 			if _, ok := r.owners[addr]; !ok {
 				r.owners[addr], r.staleLocal[addr] = e.uid(), true
 			}
-			r.links[e.link] = true
 			r.setPod(e.link, e)
 		}
 	}
@@ -140,10 +146,13 @@ func (e *endpoint) uid() types.UID {
 func (r *ruleset) setPod(link string, e *endpoint) {
 	r.gate.setClient(link, e)
 	for d := range directions {
-		if e.isolated(d) {
-			r.table.put(r.pods[d], linkKey(link), r.podChain(d, e.policies[d]))
-		} else {
+		switch {
+		case !e.isolated(d):
 			r.table.keep(r.pods[d], linkKey(link), false)
+		case e.pod != nil && r.loads[e.pod.Namespace].excess != nil:
+			r.table.put(r.pods[d], linkKey(link), r.podChain(d, nil))
+		default:
+			r.table.put(r.pods[d], linkKey(link), r.podChain(d, e.policies[d]))
 		}
 	}
 }
@@ -168,8 +177,8 @@ func (r *ruleset) policyChain(d direction, p *policy) *object {
 	return r.table.chain(fmt.Sprint(d, "/", p.id), func(c *object) {
 		for i, rule := range p.rules[d] {
 			verdict := accept
-			if len(rule.ports) > 0 {
-				verdict = jump(c.use(r.portsChain(fmt.Sprint(c.name, "/", i), d, p, rule)))
+			if rule.ports != nil {
+				verdict = jump(c.use(r.portsChain(p.ruleName(d, i), d, p, rule)))
 			}
 			if rule.anyPeer {
 				c.rule(verdict)
@@ -177,12 +186,7 @@ func (r *ruleset) policyChain(d direction, p *policy) *object {
 			}
 			for _, f := range r.families {
 				peer := [directions]field{ingress: f.source, egress: f.destination}[d]
-				selected := r.group("peers"+f.suffix+"_"+rule.peersID, f, func(addr netip.Addr, e *endpoint) []string {
-					if !rule.blocks.contains(addr) && rule.selects(e, true) {
-						return []string{addrKey(addr)}
-					}
-					return nil
-				}, peer)
+				selected := r.group("peers"+f.suffix+"_"+rule.peersID, f, rule.selectedPeers, peer)
 				c.rule(f.match(), lookUp(c.use(selected), peer), verdict)
 				if blocks := r.table.intervals(f, rule.blocks); blocks != nil {
 					c.rule(f.match(), lookUp(c.use(blocks), peer), verdict)
@@ -192,43 +196,32 @@ func (r *ruleset) policyChain(d direction, p *policy) *object {
 	})
 }
 
+// mostPortRules is the longest list of a protocol's ports that gets rules instead of a set. The kernel finds a set in a
+// linked list, so its time grows with the square of the sets.
+const mostPortRules = 4
+
 func (r *ruleset) portsChain(name string, d direction, p *policy, rule *rule) *object {
-	isServer := func(addr netip.Addr, e *endpoint) bool {
-		if d == ingress {
-			return e.link != "" && p.subjects.matches(e)
-		}
-		return rule.matchesPeer(addr, e, false)
-	}
 	return r.table.chain(name, func(c *object) {
-		var named []port
-		for _, port := range rule.ports {
-			if port.name != "" {
-				named = append(named, port)
-			} else {
-				c.rule(l4Protocol.is(port.protocol), serverPort.between(portBytes(port.first), portBytes(port.last)), accept)
+		for i, all := range rule.ports.numbered {
+			if len(all) > mostPortRules {
+				c.rule(l4Protocol.is(protocols[i]), lookUp(c.use(r.table.portIntervals(all)), serverPort), accept)
+				continue
+			}
+			for _, one := range all {
+				c.rule(l4Protocol.is(protocols[i]), serverPort.between(portBytes(one.first), portBytes(one.last)), accept)
 			}
 		}
-		if len(named) == 0 {
+		if len(rule.ports.named) == 0 {
 			return
 		}
 		for _, f := range r.families {
 			fields := []field{f.destination, l4Protocol, serverPort}
-			set := r.group(name+"/named"+f.suffix, f, func(addr netip.Addr, e *endpoint) (elements []string) {
-				for _, port := range named {
-					for _, number := range port.numbers(e) {
-						if isServer(addr, e) {
-							elements = append(elements, destination{port.protocol, netip.AddrPortFrom(addr, number)}.key())
-						}
-					}
-				}
-				return elements
-			}, fields...)
-			c.rule(f.match(), lookUp(c.use(set), fields...), accept)
+			c.rule(f.match(), lookUp(c.use(r.group(name+"/named"+f.suffix, f, p.namedPorts(d, rule), fields...)), fields...), accept)
 		}
 	})
 }
 
-func (r *ruleset) group(name string, f *family, elements func(netip.Addr, *endpoint) []string, fields ...field) *object {
+func (r *ruleset) group(name string, f *family, elements memberFunc, fields ...field) *object {
 	set := r.table.set(name, fields...)
 	if r.groups[set] == nil {
 		r.groups[set] = &group{f, elements, map[netip.Addr][]string{}}

@@ -2,6 +2,7 @@ package networkpolicy
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/google/nftables"
@@ -122,6 +123,22 @@ func (t *table) intervals(f *family, all ranges) *object {
 		o.intervals = append(o.intervals, nftables.SetElement{Key: r.first.AsSlice()})
 		if end := r.last.Next(); end.IsValid() {
 			o.intervals = append(o.intervals, nftables.SetElement{Key: end.AsSlice(), IntervalEnd: true})
+		}
+	}
+	return o
+}
+
+// portIntervals returns the set of the ranges. The set never changes.
+func (t *table) portIntervals(all []portRange) *object {
+	o := t.set("ports_"+digest(fmt.Sprint(all)), serverPort)
+	if o.set.Interval {
+		return o
+	}
+	o.set.Interval = true
+	for _, r := range all {
+		o.intervals = append(o.intervals, nftables.SetElement{Key: portBytes(r.first)})
+		if r.last < math.MaxUint16 {
+			o.intervals = append(o.intervals, nftables.SetElement{Key: portBytes(r.last + 1), IntervalEnd: true})
 		}
 	}
 	return o

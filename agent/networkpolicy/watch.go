@@ -78,9 +78,12 @@ func WatchPeers(ctx context.Context, c *client.Client) func(*Enforcer) (stop fun
 // behind the watch of pods, so it asks a server. A static pod, and a pod that has run before, cause no request.
 func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod, static bool) error {
 	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
-		err := e.Sync()
+		err := e.syncModel()
 		if err == nil && !static && pod.Status.PodIP == "" {
 			err = compareWithServer(ctx, c, e, pod)
+		}
+		if err == nil {
+			err = awaitTable(ctx, e, pod)
 		}
 		if !errors.Is(err, ErrIncomplete) {
 			return err
@@ -91,13 +94,30 @@ func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *core
 	}
 }
 
+// awaitTable lets a pod that no policy selects start also if the table is slow or fails. Other namespaces can cause that, and
+// the pod needs no rule of its own. Run logs the error.
+func awaitTable(ctx context.Context, e *Enforcer, pod *corev1.Pod) error {
+	const patience = time.Second
+	if e.selects(pod) {
+		return e.Sync()
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	go func() {
+		defer cancel()
+		_ = e.Sync()
+	}()
+	<-ctx.Done()
+	return nil
+}
+
 func compareWithServer(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod) error {
 	policies, err := listPolicies(ctx, c, pod.Namespace, "resourceVersion="+pod.ResourceVersion) // needs no leader
 	switch {
 	case apierrors.IsForbidden(err): // an older server
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrIncomplete, err)
-	case !e.Has(pod.Namespace, policies):
+	case !e.knows(pod.Namespace, policies):
 		return ErrIncomplete
 	}
 	return nil

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	networkingv1 "k8s.io/api/networking/v1"
-
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/testkit"
@@ -72,10 +70,10 @@ func TestPolicyCountsOnlyOnceTheKernelHasIt(t *testing.T) {
 	n := c.nodes[0]
 	c.apply(t, in)
 	c.setPolicy(t, "x", "p", out)
-	for _, n.refusal = range []error{errors.New("out of memory"), nil} {
-		err := n.enforcer.Sync()
-		if has := n.enforcer.Has("x", []networkingv1.NetworkPolicy{*c.policies["xp"]}); has != (n.refusal == nil) {
-			t.Errorf("Has is %t after a Sync with the result %v", has, err)
+	for _, refusal := range []*error{new(errors.New("out of memory")), nil} {
+		n.refusal.Store(refusal)
+		if err := networkpolicy.AwaitPolicies(t.Context(), nil, n.enforcer, c.pods[0].pod, true); (err == nil) != (refusal == nil) {
+			t.Errorf("got %v while the kernel refuses: %t", err, refusal != nil)
 		}
 	}
 }
