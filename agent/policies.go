@@ -46,6 +46,11 @@ func localPods(leases map[string]dualstack.Addrs, all []*corev1.Pod) map[string]
 	return local
 }
 
+// rulesFailure says which rules or routes the kernel lacks, or is nil.
+func (tr *traffic) rulesFailure() error {
+	return errors.Join(tr.policies.Failure(), tr.network.Failure())
+}
+
 // policyLinks delays a pod's start until the kernel has the pod's rules.
 type policyLinks struct {
 	pods.Links

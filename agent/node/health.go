@@ -5,6 +5,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/noderules"
+	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
 // Health is what the agent says of the node besides that it lives.
@@ -15,6 +18,8 @@ type Health struct {
 	NotReady string
 	// Slow is the message of the condition of a slow CPU; empty if the CPU is fast.
 	Slow string
+	// Rules says which network rules or routes the kernel lacks; nil if it has all.
+	Rules error
 }
 
 // pressures are the conditions in the kubelet's words, which people and programs search for.
@@ -40,7 +45,8 @@ func (h Health) tell(s *corev1.NodeStatus, now metav1.Time) {
 			set(s, p.condition, corev1.ConditionFalse, p.plenty, p.fine, now)
 		}
 	}
-	tellSlow(s, h.Slow, now)
+	tellProblem(s, slowness.NodeCondition, "AgentWaitsForCPU", h.Slow, now)
+	tellProblem(s, noderules.Condition, "RulesNotApplied", oneLine(h.Rules), now)
 	if h.NotReady != "" {
 		set(s, corev1.NodeReady, corev1.ConditionFalse, "KubeletNotReady", h.NotReady, now)
 		return
