@@ -66,17 +66,17 @@ func subPathOf(m *corev1.VolumeMount, env *oci.Variables) (string, error) {
 		return m.SubPath, nil
 	}
 	var missing []error
-	sub := oci.Expand(m.SubPathExpr, func(name string) (string, bool) {
+	sub, err := oci.Expand([]string{m.SubPathExpr}, func(name string) (string, bool) {
 		value, ok := env.Lookup(name)
 		if !ok || value == "" {
 			missing = append(missing, fmt.Errorf("missing value for %q", name))
 		}
 		return value, ok
 	})
-	if err := errors.Join(missing...); err != nil {
+	if err := errors.Join(append(missing, err)...); err != nil {
 		return "", fmt.Errorf("failed to expand subPathExpr of volumeMount %q: %w", m.Name, err)
 	}
-	return sub, nil
+	return sub[0], nil
 }
 
 // access is the mount option for reading, also of what is mounted below where that is asked for and possible, or writing.

@@ -36,16 +36,18 @@ type Surroundings struct {
 type Variables struct {
 	order  []string
 	values map[string]string
+	size   int // of names and values
 }
 
 func (v *Variables) set(name, value string) {
 	if v.values == nil {
 		v.values = map[string]string{}
 	}
-	if _, known := v.values[name]; !known {
-		v.order = append(v.order, name)
+	old, known := v.values[name]
+	if !known {
+		v.order, v.size = append(v.order, name), v.size+len(name)
 	}
-	v.values[name] = value
+	v.values[name], v.size = value, v.size+len(value)-len(old)
 }
 
 // Lookup gives one variable.
@@ -80,9 +82,12 @@ func Env(ctx context.Context, pod *corev1.Pod, c *corev1.Container, at Surroundi
 		}
 	}
 	for i := range c.Env {
+		if out.size > mostText {
+			break
+		}
 		e := &c.Env[i]
 		if e.ValueFrom == nil {
-			out.set(e.Name, Expand(e.Value, out.Lookup))
+			out.set(e.Name, expand(e.Value, out.Lookup, mostText))
 			continue
 		}
 		value, ok, err := valueFrom(ctx, pod, c, e.ValueFrom, at, source)
@@ -92,6 +97,9 @@ func Env(ctx context.Context, pod *corev1.Pod, c *corev1.Container, at Surroundi
 		if ok {
 			out.set(e.Name, value)
 		}
+	}
+	if out.size > mostText {
+		return nil, errTooMuchText
 	}
 	return out, nil
 }
@@ -123,6 +131,9 @@ func addFrom(ctx context.Context, out *Variables, pod *corev1.Pod, from *corev1.
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if name := from.Prefix + key; validName(name) {
 			out.set(name, values[key])
+		}
+		if out.size > mostText {
+			return errTooMuchText
 		}
 	}
 	return nil

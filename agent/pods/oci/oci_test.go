@@ -46,9 +46,26 @@ func TestExpand(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "", "plain": "plain", "$(A)": "1", "x$(A)y$(A)": "x1y1", "$(B)": "$(A)", "$(NONE)": "$(NONE)", "$(EMPTY)": "",
 		"$$(A)": "$(A)", "$$$(A)": "$1", "$A": "$A", "$": "$", "$(A": "$(A", "a$": "a$", "$()": "$()", "$$": "$",
+		"$($(A $$ $": "$($(A $ $",
 	} {
-		if got := oci.Expand(in, known); got != want {
-			t.Errorf("%q: got %q, want %q", in, got, want)
+		if got, err := oci.Expand([]string{in}, known); err != nil || got[0] != want {
+			t.Errorf("%q: got %q and %v, want %q", in, got, err, want)
+		}
+	}
+}
+
+func TestExpansionIsBounded(t *testing.T) {
+	c := &corev1.Container{Env: []corev1.EnvVar{{Name: "A", Value: "12345678"}}}
+	for doublings := 1; doublings <= 60; doublings++ {
+		c.Env = append(c.Env, corev1.EnvVar{Name: "A", Value: "$(A)$(A)"})
+		if _, err := oci.Env(t.Context(), &corev1.Pod{}, c, oci.Surroundings{}, nil); (err == nil) != (doublings < 20) {
+			t.Fatalf("%d doublings: got %v", doublings, err)
+		}
+	}
+	megabyte := strings.Repeat("x", 1<<20)
+	for _, texts := range [][]string{{strings.Repeat("$(A)", 100_000)}, slices.Repeat([]string{"$(A)"}, 100_000)} {
+		if _, err := oci.Expand(texts, func(string) (string, bool) { return megabyte, true }); err == nil {
+			t.Errorf("%d texts were expanded", len(texts))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -94,18 +95,15 @@ func Spec(c Container) (*specs.Spec, error) {
 // args replace the image's arguments alone.
 func command(c Container) ([]string, error) {
 	head, tail := c.Image.Entrypoint, c.Image.Cmd
-	expand := func(list []string) []string {
-		out := make([]string, 0, len(list))
-		for _, text := range list {
-			out = append(out, Expand(text, c.Env.Lookup))
-		}
-		return out
+	own, err := Expand(slices.Concat(c.Container.Command, c.Container.Args), c.Env.Lookup)
+	if err != nil {
+		return nil, err
 	}
 	if len(c.Container.Command) > 0 {
-		head, tail = expand(c.Container.Command), nil
+		head = nil
 	}
-	if len(c.Container.Args) > 0 {
-		tail = expand(c.Container.Args)
+	if len(own) > 0 {
+		tail = own
 	}
 	args := slices.Concat(head, tail)
 	if len(args) == 0 {
@@ -138,7 +136,7 @@ func environment(c Container) []string {
 func workingDir(c Container) string {
 	dir := c.Image.WorkingDir
 	if c.Container.WorkingDir != "" {
-		dir = Expand(c.Container.WorkingDir, c.Env.Lookup)
+		dir = expand(c.Container.WorkingDir, c.Env.Lookup, unix.PathMax) // the kernel refuses a longer path
 	}
 	if !strings.HasPrefix(dir, "/") {
 		return "/" + dir

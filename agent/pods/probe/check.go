@@ -77,9 +77,9 @@ const startTimeout = 2 * time.Minute
 
 // checkExec counts the probe's timeout from the moment at which the command begins.
 func checkExec(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, error) {
-	args := make([]string, 0, len(spec.Exec.Command))
-	for _, arg := range spec.Exec.Command {
-		args = append(args, oci.Expand(arg, staticEnv(at.Container)))
+	args, err := oci.Expand(spec.Exec.Command, staticEnv(at.Container))
+	if err != nil {
+		return Outcome{}, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -103,12 +103,12 @@ func checkExec(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, err
 
 // staticEnv looks up the variables whose values stand in the pod itself. The others are empty, as for a kubelet.
 func staticEnv(c *corev1.Container) func(string) (string, bool) {
+	values := map[string]string{}
+	for _, e := range c.Env {
+		values[e.Name] = e.Value
+	}
 	return func(name string) (value string, ok bool) {
-		for _, e := range c.Env {
-			if e.Name == name {
-				value, ok = e.Value, true
-			}
-		}
+		value, ok = values[name]
 		return value, ok
 	}
 }
