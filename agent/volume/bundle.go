@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -12,6 +13,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
+
+// mostBytes bounds the files of all volumes of a pod. A pod can name one Secret of 1 MiB any number of times, and the agent
+// holds and writes each copy. Each file and each folder counts a page more.
+const mostBytes, page = 64 << 20, 4 << 10
+
+var errTooLarge = errors.New("the files of the pod's volumes exceed 64 MiB, at 4 KiB more for each file and folder: " +
+	"project fewer keys, or put the data into an image")
 
 // file is one file of a volume.
 type file struct {
@@ -27,6 +35,7 @@ type bundle struct {
 	pod    *corev1.Pod
 	volume string
 	files  map[string]file // by their paths in the volume
+	room   int             // of mostBytes
 	// next is when the files are to be gathered again.
 	next time.Time
 }
@@ -35,14 +44,25 @@ type bundle struct {
 func setUpFiles(medium func(dir string) error, gather func(context.Context, *bundle, request) error) setUpFunc {
 	return func(ctx context.Context, r request) (string, time.Time, error) {
 		b := &bundle{set: r.set, pod: r.pod, volume: r.volume.Name, files: map[string]file{}, next: time.Now().Add(reread + rand.N(spread))}
+		b.room = r.set.roomFor(b.volume)
 		if err := gather(ctx, b, r); err != nil {
 			return r.dir, b.next, err
 		}
 		if err := medium(r.dir); err != nil {
 			return r.dir, b.next, err
 		}
+		r.set.sizes[b.volume] = r.set.roomFor(b.volume) - b.room
 		return r.dir, b.next, write(r.dir, b.files, fsGroup(r.pod))
 	}
+}
+
+// roomFor returns the bytes that the pod's other volumes leave.
+func (s *Set) roomFor(volume string) int {
+	room := mostBytes + s.sizes[volume]
+	for _, size := range s.sizes {
+		room -= size
+	}
+	return room
 }
 
 func optionalMissing(err error, optional *bool) bool {
@@ -76,6 +96,9 @@ func (b *bundle) add(path string, content []byte, modes ...*int32) error {
 	clean := filepath.Clean(path)
 	if !filepath.IsLocal(path) || strings.HasPrefix(clean, "..") || clean == "." {
 		return fmt.Errorf("path %q leads outside the volume", path)
+	}
+	if b.room -= len(content) + page*(1+strings.Count(clean, "/")); b.room < 0 {
+		return errTooLarge
 	}
 	f := file{content: content, mode: 0o644}
 	for _, mode := range modes {

@@ -38,6 +38,9 @@ func (b *bundle) projected(ctx context.Context, v *corev1.ProjectedVolumeSource,
 		case s.PodCertificate != nil:
 			err = b.podCertificate(ctx, i, s.PodCertificate, v.DefaultMode)
 		}
+		if errors.Is(err, errTooLarge) {
+			return err
+		}
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)

@@ -55,12 +55,13 @@ type Set struct {
 	certificates Certificates
 	tokens       map[sourceKey]heldToken
 	credentials  map[sourceKey]*credential
+	sizes        map[string]int // of the written files, by volume
 }
 
 // New makes the set of a pod whose volumes are below dir, a folder of its own.
 func New(dir string, source Source, certificates Certificates) *Set {
 	return &Set{dir: dir, source: source, certificates: certificates,
-		tokens: map[sourceKey]heldToken{}, credentials: map[sourceKey]*credential{}}
+		tokens: map[sourceKey]heldToken{}, credentials: map[sourceKey]*credential{}, sizes: map[string]int{}}
 }
 
 // ForgetTokens makes the next Make ask for new tokens. The files keep the old tokens until it gets them.

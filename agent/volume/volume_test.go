@@ -426,3 +426,22 @@ func TestWhatCannotBeMounted(t *testing.T) {
 		t.Error(why)
 	}
 }
+
+func TestTheFilesOfAPodAreBounded(t *testing.T) {
+	copies := func(n int, path string) corev1.VolumeSource {
+		var v corev1.ConfigMapVolumeSource
+		for i := range n {
+			v.Items = append(v.Items, corev1.KeyToPath{Key: "a", Path: fmt.Sprint(i, path)})
+		}
+		return configMap(v, "m")
+	}
+	f := newFixture(t, copies(1, ""), copies(63, ""))
+	f.maps["m"] = &corev1.ConfigMap{Data: map[string]string{"a": strings.Repeat("x", 1<<20)}}
+	f.fails(`volume "v1": the files of the pod's volumes exceed 64 MiB`)
+	f.maps["m"].Data["a"] = "small"
+	f.make()
+
+	f = newFixture(t, copies(200, strings.Repeat("/d", 100)))
+	f.maps["m"] = &corev1.ConfigMap{Data: map[string]string{"a": ""}}
+	f.fails("exceed 64 MiB")
+}
