@@ -105,6 +105,9 @@ func addressRecords(name string, targets []target) recordSet {
 	return setOf(records...)
 }
 
+// mostPortRecords is more than fit into a message. Without a bound, one query would cost a Service's ports times its endpoints.
+const mostPortRecords = 4096
+
 // portRecords returns the SRV records of the ports that match the labels: all ports, a protocol's, or one by name.
 func portRecords(name string, targets []target, labels []string) recordSet {
 	type key struct {
@@ -116,6 +119,9 @@ func portRecords(name string, targets []target, labels []string) recordSet {
 	var records []*dns.SRV
 	seen := map[key]bool{}
 	for _, t := range targets {
+		if len(records) >= mostPortRecords {
+			break
+		}
 		if len(t.ports) == 0 && len(labels) == 0 {
 			t.ports = []discoveryv1.EndpointPort{{}} // a headless Service needs no port
 		}
