@@ -17,7 +17,16 @@ const (
 	// conflictsAtOnce is how many conflicts in a row are answered with a new plan at once. A plan that conflicts
 	// with every view contradicts itself, and must not keep the leader busy.
 	conflictsAtOnce = 5
+	// A namespace that has used one of these in a step continues in the next step, so other namespaces get their turn between.
+	mostChanges  = 2000
+	mostPlanning = 100 * time.Millisecond
 )
+
+// share is what a namespace has used of a step.
+type share struct {
+	changes int
+	time    time.Duration
+}
 
 // Writer carries out changes, each for itself, in order. It returns one error for each change.
 type Writer interface {
@@ -129,8 +138,8 @@ func (l *loop) poll(resource string) ([]fsm.Event, error) {
 	return w.Poll()
 }
 
-// step plans all keys that are due on one view and writes the changes in one batch. A plan that may wait for a
-// webhook is written in the background.
+// step plans the keys that are due on one view, up to each namespace's share, and writes the changes in one batch. A plan that
+// may wait for a webhook is written in the background.
 func (l *loop) step(ctx context.Context) {
 	v, now := l.store.View(), time.Now()
 	l.mark(l.timers.due(now))
@@ -140,8 +149,17 @@ func (l *loop) step(ctx context.Context) {
 	l.Meter.Due(len(planned))
 	slow, _ := l.writer.(SlowWriter)
 	var plans []Planned
+	shares, postponed := map[string]share{}, 0
 	for k := range planned {
+		used := shares[k.Namespace]
+		if k.Namespace != "" && (used.changes >= mostChanges || used.time >= mostPlanning) {
+			l.dirty[k] = true
+			postponed++
+			continue
+		}
+		began := time.Now()
 		p := l.Plan(v, k, now)
+		shares[k.Namespace] = share{used.changes + len(p.Changes), used.time + time.Since(began)}
 		l.timers.set(k, p.again(now))
 		l.mark(p.Next)
 		if plan := (Planned{k, p}); slow != nil && slow.MayWait(p.Changes) {
@@ -151,7 +169,7 @@ func (l *loop) step(ctx context.Context) {
 		}
 	}
 	l.settleAll(ctx, l.write(ctx, plans), now)
-	l.Meter.Planned(len(planned), l.failed, time.Since(now))
+	l.Meter.Planned(len(planned)-postponed, l.failed, time.Since(now))
 	l.failed = 0
 }
 

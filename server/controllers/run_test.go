@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -385,4 +386,34 @@ func TestStartsAndStopsAHundredTimes(t *testing.T) {
 		cancel()
 		<-done
 	}
+}
+
+func TestABusyNamespaceGetsOnlyItsShareOfAStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := ct.New(t)
+		for i := range 50 {
+			c.Create(config(strconv.Itoa(i)))
+		}
+		c.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "other"}})
+		bystander := config("bystander")
+		bystander.Namespace = "other"
+		c.Create(bystander)
+		r := &recorder{plan: func(_ fsm.View, k fsm.Key, _ time.Time) (p controllers.Plan) {
+			for range 500 {
+				p.Create(configs, config(k.Name))
+			}
+			return p
+		}}
+		var first []controllers.Change
+		run(t, c, r.controller(), writerFunc(func(changes []controllers.Change) []error {
+			if first == nil {
+				first = changes
+			}
+			return make([]error, len(changes))
+		}))
+		early := slices.ContainsFunc(first, func(ch controllers.Change) bool { return ch.Object.GetName() == "bystander" })
+		if len(first) != 2500 || !early || len(r.times()) != 51 {
+			t.Errorf("the first step has %d changes, the bystander's among them: %t; %d plans in all", len(first), early, len(r.times()))
+		}
+	})
 }
