@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/protected"
 	"github.com/holt-project/holt/server/quota"
 )
 
@@ -42,6 +43,9 @@ func (l *Ledger) Step(ctx context.Context, a *admission.Attributes) error {
 // what has happened.
 func concerned(a *admission.Attributes) bool {
 	if !a.Kind.Namespaced || a.Object == nil {
+		return false
+	}
+	if protected.Locked(a.Kind.Key(a.Namespace, name(a))) { // a quota in kube-system must not prevent a revocation
 		return false
 	}
 	switch {

@@ -344,3 +344,14 @@ func TestNeverOverNeverShort(t *testing.T) {
 		}
 	})
 }
+
+func TestNoQuotaPreventsARevocation(t *testing.T) {
+	w := newWorld(t, &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "q"},
+		Spec: corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{corev1.ResourceSecrets: {}}}})
+	for name, fits := range map[string]bool{"holt-revoked-a": true, "other": false} {
+		secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: name}}
+		if err := w.try(&admission.Attributes{Operation: admission.Create, Object: secret}, admission.Committed); (err == nil) != fits {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
