@@ -73,9 +73,9 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 		},
 		Dynamic: dynamic.New(dynamic.Config{Kinds: reg, View: store.View, Clients: webhooks, Authz: authz, Fields: fields,
 			Log: cfg.Log}),
+		Limits: admission.NamespaceLimits(store),
 		Final: []admission.Step{
 			admission.AfterWebhooks(store, admission.NamespaceLifecycle(store, log)),
-			admission.NamespaceLimits(store),
 			resourcequota.New(store, log, time.Now).Step, // the last: it reserves
 		},
 	}, nil

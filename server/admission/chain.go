@@ -26,6 +26,8 @@ type Chain struct {
 	Completing []Step
 	// Validating steps run after validation and only refuse.
 	Validating []Step
+	// Limits runs before Final, unless it is nil. Control loops also run it for some updates, which pass no other step.
+	Limits Step
 	// Final steps run after the last webhook, so no webhook prolongs their reservations.
 	Final []Step
 	// Subresource steps run for ReviewOnly subresources. Any server serves these requests, so the steps may not depend
@@ -58,6 +60,9 @@ func (c Chain) Validate(ctx context.Context, a *Attributes) error {
 	err := Run(ctx, c.Validating, a)
 	if err == nil && c.Dynamic != nil {
 		err = c.Dynamic.Validate(ctx, a)
+	}
+	if err == nil && c.Limits != nil {
+		err = c.Limits(ctx, a)
 	}
 	if err != nil {
 		return err

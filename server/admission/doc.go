@@ -3,7 +3,7 @@
 // same steps.
 //
 //	decode -> default -> prepare -> Mutating -> Dynamic -> Completing
-//	  -> validation -> Validating -> Dynamic -> Final -> proposal -> Decide
+//	  -> validation -> Validating -> Dynamic -> Limits -> Final -> proposal -> Decide
 //
 // Invariants:
 //

@@ -8,11 +8,12 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/server/protected"
 	"github.com/holt-project/holt/server/writepath"
 )
 
 // NamespaceLimits returns the step that refuses a write which raises an amount beyond the namespace's limit. It also checks
-// the annotations that change the limits. It reserves, so it belongs to Chain.Final.
+// the annotations that change the limits. It is Chain.Limits.
 //
 // A write's growth is reserved until the write is decided, so concurrent writes never exceed a limit together. A write
 // counts twice between its commit and its Decide, so a concurrent write near the limit may be refused too early. A write of
@@ -44,6 +45,9 @@ func (n *namespaceLimits) step(_ context.Context, a *Attributes) error {
 		return checkLimitAnnotations(a, ns)
 	}
 	if !a.Kind.Namespaced || a.Object == nil || writepath.Removable(a.Object) {
+		return nil
+	}
+	if protected.Locked(a.Kind.Key(a.Namespace, name(a))) { // a full kube-system must not prevent a revocation
 		return nil
 	}
 	if _, pod := a.Object.(*corev1.Pod); pod && a.Subresource == "status" { // a node tells what has happened

@@ -126,6 +126,17 @@ func TestANamespaceBeyondALimitRefusesOnlyGrowth(t *testing.T) {
 	testkit.Must(t, l.write(&corev1.Pod{ObjectMeta: meta, Status: corev1.PodStatus{Phase: corev1.PodPending}}, "status"))
 }
 
+func TestAFullNamespaceStillTakesRevocations(t *testing.T) {
+	l := newLimited()
+	meta := metav1.ObjectMeta{Name: "kube-system", Annotations: map[string]string{limits.Prefix + "bytes": "0"}}
+	testkit.Must(t, l.write(&corev1.Namespace{ObjectMeta: meta}, ""))
+	for name, fits := range map[string]bool{"holt-revoked-a": true, "other": false} {
+		if err := l.write(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: name}}, ""); (err == nil) != fits {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
 func TestALimitPerObjectIsNoSum(t *testing.T) {
 	l := newLimited()
 	pod := func(name string, containers int) *corev1.Pod {

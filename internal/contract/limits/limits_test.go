@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"sigs.k8s.io/yaml"
 
@@ -30,6 +31,8 @@ func TestWhatCounts(t *testing.T) {
   containers: [{ports: [{protocol: SCTP}, {protocol: SCTP, hostPort: 1}, {hostPort: 1}]}]}}`,
 			map[string]int64{"pending-pods": 1, "containers-per-pod": 3, "volumes-per-pod": 4, "mounts-per-pod": 2, "ports-per-pod": 3,
 				"sctp-ports-per-pod": 1}},
+		{"endpointslices.discovery.k8s.io", &discoveryv1.EndpointSlice{}, `{ports: [{}, {}], endpoints: [{}, {}, {}]}`,
+			map[string]int64{"endpoints": 6}},
 		{"pods", &corev1.Pod{}, `status: {phase: Running}`, map[string]int64{}},
 		{"networkpolicies.networking.k8s.io", &networkingv1.NetworkPolicy{}, `spec: {
   ingress: [{ports: [{port: web}, {port: 1, endPort: 9}, {}], from: [{podSelector: {}}, {ipBlock: {except: [a, b]}}]}],

@@ -34,6 +34,8 @@ var All = append([]*Limit{
 	{Name: "services", Default: 16_000, Resources: services, Count: one, Advice: "delete Services"},
 	{Name: "service-ports", Default: 20_000, Resources: services, Count: of(servicePorts),
 		Advice: "give the Services fewer ports and externalIPs"},
+	{Name: "endpoints", Default: 500_000, Resources: []string{"endpointslices.discovery.k8s.io"}, Count: of(endpoints),
+		Advice: "let the Services select fewer pods, or give them fewer ports"},
 	{Name: "sctp-ports", Default: 100, Resources: services, Count: of(sctpPorts), Advice: "give the Services fewer SCTP ports"},
 	{Name: "node-ports", Default: 1000, Resources: services, Count: of(nodePorts),
 		Advice: "use the type ClusterIP, or allocateLoadBalancerNodePorts: false"},

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -22,13 +23,19 @@ func (w *Writer) withRefusals(changes []controllers.Change, errs []error) []cont
 	told := map[types.UID]bool{}
 	for i, ch := range changes {
 		var refused apierrors.APIStatus
-		if ch.Verb != controllers.Create || !errors.As(errs[i], &refused) {
+		reason, message := "FailedCreate", "Error creating: "
+		if _, slice := ch.Object.(*discoveryv1.EndpointSlice); slice && ch.Verb == controllers.Update {
+			reason, message = "FailedToUpdateEndpointSlices", "Error updating: "
+		} else if ch.Verb != controllers.Create {
+			continue
+		}
+		if !errors.As(errs[i], &refused) {
 			continue
 		}
 		if owner, ok := w.controllerOf(v, ch.Object); ok && !told[owner.Value.GetUID()] {
 			told[owner.Value.GetUID()] = true
 			noted = append(noted, controllers.Change{Verb: controllers.Record, Resource: owner.Resource, Object: owner.Value,
-				Event: controllers.Event{Type: corev1.EventTypeWarning, Reason: "FailedCreate", Message: "Error creating: " + errs[i].Error()}})
+				Event: controllers.Event{Type: corev1.EventTypeWarning, Reason: reason, Message: message + errs[i].Error()}})
 		}
 	}
 	return noted

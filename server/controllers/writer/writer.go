@@ -36,6 +36,7 @@ type Writer struct {
 	admit    Admit
 	fields   *managedfields.Tracker
 	dynamic  admission.Dynamic // may be nil
+	limits   admission.Step    // may be nil
 }
 
 // Admit has a new object admitted as a client's would be. validate says what is wrong with it after the steps that may
@@ -181,6 +182,9 @@ func (w *Writer) update(ctx context.Context, k *kinds.Kind, stored *fsm.Object, 
 	default:
 		s.op, err = writepath.UpdateOp(k, stored, obj)
 		s.undone = mutated && bytes.Equal(s.op.Raw, stored.Raw)
+		if err == nil && !s.undone {
+			s.attempt, err = w.limitGrowth(ctx, k, old, obj)
+		}
 	}
 	return s, err
 }
