@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -33,6 +34,7 @@ type limitCase struct {
 const (
 	tenantContainer = `name: c, image: "holt.local/toolbox:1", args: [sleep]`
 	nowhere         = "nodeSelector: {at: nowhere}, containers: [{" + tenantContainer + "}]"
+	ownPod          = "metadata: {generateName: own-, labels: {app: own}}, spec: {containers: [{" + tenantContainer + "}]}"
 )
 
 // yamlList returns n items, in which # counts from 1.
@@ -139,7 +141,7 @@ func (u tenant) reach(c limitCase, full bool) {
 		u.setLimit(c.limit, c.limit, most)
 	}
 	if collection, _ := c.object(0, 1); strings.Contains(collection, "policies") || collection == "services" && c.each > 1 {
-		testkit.Must(u, u.create(c.limit, "pods", "metadata: {name: own, labels: {app: own}}, spec: {containers: [{"+tenantContainer+"}]}"))
+		testkit.Must(u, u.create(c.limit, "pods", ownPod))
 	}
 	if c.limit == "pending-pods" {
 		testkit.Must(u, u.create(c.limit, "apps/deployments", "metadata: {name: many}, spec: {replicas: 1000000000, "+
@@ -160,11 +162,12 @@ func (u tenant) reach(c limitCase, full bool) {
 	}
 }
 
-// TestANamespaceHarmsOnlyItself lowers most limits, to be quick. With $HOLT_FULL_LIMITS it goes to the defaults, and starts a
-// bystander after each limit. With -v it prints the bystanders' times.
+// TestANamespaceHarmsOnlyItself lowers most limits, to be quick. It goes to the default of each limit that matches the
+// regular expression $HOLT_FULL_LIMITS, and starts a bystander after each of these. With -v it prints their times.
 func TestANamespaceHarmsOnlyItself(t *testing.T) {
 	sideBySide(t, medium)
-	full := os.Getenv("HOLT_FULL_LIMITS") != ""
+	full, err := regexp.Compile(cmp.Or(os.Getenv("HOLT_FULL_LIMITS"), "^$"))
+	testkit.Must(t, err)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1})
 	node := networkNode{c, c.Agents()[0]}
 	tls, err := c.Identity().ClientTLS()
@@ -183,12 +186,22 @@ func TestANamespaceHarmsOnlyItself(t *testing.T) {
 		t.Logf("a bystander beside %s serves after %s", name, time.Since(began).Round(time.Millisecond))
 	}
 	for _, lc := range limitCases() {
-		if u.reach(lc, full); full {
+		if u.reach(lc, full.MatchString(lc.limit)); full.MatchString(lc.limit) {
 			bystander(lc.limit)
 		}
 	}
 	if _, err := c.Kubectl(within(t, bound), "annotate", "--as=tenant", "--overwrite", "namespace", "bytes", limits.Prefix+"bytes=1Ti"); err == nil {
 		t.Error("the tenant has raised its own limit")
+	}
+
+	// A control loop adds the endpoints. The first pod fits.
+	u.enter("endpoints")
+	u.setLimit("endpoints", "endpoints", 150)
+	testkit.Must(t, u.create("endpoints", "services",
+		"metadata: {name: s}, spec: {selector: {app: own}, ports: "+yamlList(100, "name: p#, port: #")+"}"))
+	for _, want := range []string{"10.42.", "exceeded the limit endpoints"} {
+		testkit.Must(t, u.create("endpoints", "pods", ownPod))
+		node.awaitOutput(t, want, "describe", "-n", "endpoints", "service/s")
 	}
 
 	// These pods are small, and would be huge in the agent.

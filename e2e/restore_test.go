@@ -53,6 +53,7 @@ func restoreBothWays(t *testing.T, writer string, megabytes, agents int) {
 		}
 		pods, err := c.Pods(t.Context(), "survivor", "")
 		testkit.Must(t, err)
+		kubectl(t, c, "annotate", "namespace", "default", "limits.holt.dev/bytes=2Gi")
 		for i := range megabytes {
 			testkit.Must(t, c.API.Create(t.Context(), secretsResource, randomSecret(i)))
 		}
