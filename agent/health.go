@@ -10,7 +10,6 @@ import (
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/oci"
-	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/shutdown"
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/agent/stats"
@@ -23,13 +22,13 @@ type health struct {
 	meter    *stats.Meter
 	eviction *eviction.Manager
 	shutdown *shutdown.Manager
-	proxy    *proxy.Proxy
+	traffic  *traffic
 	cpu      slowness.CPU
 	slow     slowness.Condition
 }
 
 func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Manager, images *image.Store,
-	proxy *proxy.Proxy) (*health, error) {
+	traffic *traffic) (*health, error) {
 	meter := stats.New(stats.Config{
 		Node: cfg.Name, Data: cfg.DataDir, Images: cfg.data("images"), Pods: cluster.Pods,
 		// Servers know static pods by their mirrors.
@@ -50,7 +49,7 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 		Pods: func() shutdown.Pods { return manager }, List: desired.Pods,
 		Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
 	}, cfg.Log)
-	return &health{meter: meter, eviction: evictor, shutdown: down, proxy: proxy}, nil
+	return &health{meter: meter, eviction: evictor, shutdown: down, traffic: traffic}, nil
 }
 
 func (h *health) start(t *tasks) {
@@ -72,10 +71,11 @@ func (h *health) admit(pod *corev1.Pod) (reason, message string) {
 	if reason, message = h.eviction.Admit(pod); reason != "" {
 		return reason, message
 	}
-	return h.proxy.Admit(pod)
+	return h.traffic.proxy.Admit(pod)
 }
 
 // status returns the conditions that the Node reports.
 func (h *health) status() node.Health {
-	return node.Health{Pressures: h.eviction.Conditions(), NotReady: h.shutdown.NotReady(), Slow: h.slow.Message(h.cpu.Delays())}
+	return node.Health{Pressures: h.eviction.Conditions(), NotReady: h.shutdown.NotReady(), Slow: h.slow.Message(h.cpu.Delays()),
+		Rules: h.traffic.rulesFailure()}
 }

@@ -52,7 +52,7 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 		Images: image.Importing{Store: images, Folder: cfg.ImportDir}, Users: images,
 		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit,
 	}, cfg.Log)
-	health, err = newHealth(cfg, cluster, desired, manager, images, traffic.proxy)
+	health, err = newHealth(cfg, cluster, desired, manager, images, traffic)
 	return &workloads{manager, permits, health}, err
 }
 

@@ -32,7 +32,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 	chain admission.Chain, fields *managedfields.Tracker, loops *metrics.Loops) func(context.Context) {
 	newWriter := func(steps admission.Chain) *writer.Writer {
 		admit := writer.AdmitBy(steps, m.store.View)
-		return writer.New(m.kinds, m.store.View, m.log(), fields, admit).WithDynamic(steps.Dynamic)
+		return writer.New(m.kinds, m.store.View, m.log(), fields, admit).WithDynamic(steps.Dynamic).WithLimits(steps.Limits)
 	}
 	return func(ctx context.Context) {
 		m.backups.DropStaged(ctx)

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/noderules"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -78,6 +79,9 @@ func checkNodes(r *Report, in Input) {
 		for _, c := range n.Status.Conditions {
 			if c.Type == slowness.NodeCondition && c.Status == corev1.ConditionTrue {
 				r.add(Warning, "", object, c.Message, "holt check   # on "+n.Name)
+			}
+			if c.Type == noderules.Condition && c.Status == corev1.ConditionTrue {
+				r.add(Error, "", object, "cannot apply its network rules: "+c.Message, "kubectl describe "+object)
 			}
 		}
 		if n.Spec.Unschedulable {

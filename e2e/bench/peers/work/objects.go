@@ -61,9 +61,10 @@ func (o Objects) PatchConfigMap(n, generation int64) Request {
 	return Request{Method: http.MethodPatch, Path: o.path(n), Type: MergePatch, Body: body}
 }
 
-// CreateNamespace makes a namespace.
+// CreateNamespace makes a namespace, with room for all that a fast machine writes in a round.
 func CreateNamespace(name string) Request {
-	body := fmt.Appendf(nil, `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"%s"}}`, name)
+	body := fmt.Appendf(nil, `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"%s","annotations":{`+
+		`"limits.holt.dev/bytes":"2Gi","limits.holt.dev/pod-bytes":"2Gi","limits.holt.dev/pending-pods":"100k"}}}`, name)
 	return Request{Method: http.MethodPost, Path: "/api/v1/namespaces", Type: JSON, Body: body}
 }
 
