@@ -27,7 +27,7 @@ func SitesCgroup(cgroupRoot string) string { return filepath.Clean(cgroupRoot) +
 // sitesMemory returns the limit of the process of sites, in bytes.
 func (c *Config) sitesMemory() (int64, error) {
 	if c.SitesMemoryLimit == "" {
-		return max(memory.Limit(os.DirFS("/"))/4, 2*minSitesMemory), nil
+		return max(memory.Limit(os.DirFS("/"))/4, 4*minSitesMemory), nil
 	}
 	limit, err := resource.ParseQuantity(c.SitesMemoryLimit)
 	if err != nil || limit.Value() < minSitesMemory {
