@@ -28,6 +28,8 @@ var threats = []threat{
 	{attacker: "the right to write Services", check: (*threatCluster).writerOfServices},
 	{attacker: "the right to write endpoints, which the roles admin and edit lack", check: (*threatCluster).writerOfEndpoints},
 	{attacker: "the right to write Ingresses or Gateways", check: (*threatCluster).writerOfSites},
+	{attacker: "the role admin in a namespace", proofs: []string{"TestANamespaceHarmsOnlyItself"}},
+	{attacker: "a flaw in the HTTP or TLS code of sites", proofs: []string{"TestSiteProcess"}},
 	{attacker: "any role, also cluster-admin", check: (*threatCluster).anyRole},
 	{attacker: "any login", check: (*threatCluster).anyLogin},
 	{attacker: "a token with nodes/metrics or nodes/stats", check: (*threatCluster).tokenOfAScraper},

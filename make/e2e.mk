@@ -14,9 +14,9 @@ e2e: build available-releases images kubectl helm operator test-packages postgre
 		[ -x bin/holt-$$release ] || echo "Skipped the tests that run release $$release, such as the upgrade from it: $(NO_HISTORY)"; \
 	done
 
-e2e-long: build images kubectl test-packages ## the long forms of the tests of starved servers, power cuts, partitions and backups
-	HOLT_STARVED_FOR=10m HOLT_POWER_CUTS=50 HOLT_PARTITIONS=20 HOLT_BACKUP_MB=200 \
-		$(E2E) -parallel 1 -v -run '^Test(StarvedServers|PowerCut|OneWriter|LargeBackup)$$' ./e2e
+e2e-long: build images kubectl test-packages ## the long forms of the tests of starved servers, power cuts, partitions, backups and limits
+	HOLT_STARVED_FOR=10m HOLT_POWER_CUTS=50 HOLT_PARTITIONS=20 HOLT_BACKUP_MB=200 HOLT_FULL_LIMITS=. \
+		$(E2E) -parallel 1 -v -run '^Test(StarvedServers|PowerCut|OneWriter|LargeBackup|ANamespaceHarmsOnlyItself)$$' ./e2e
 
 helm:
 	cd e2e/programs/helm && go build -ldflags '-s -w' -o $(CURDIR)/bin/helm helm.sh/helm/v4/cmd/helm

@@ -96,8 +96,8 @@ type Input struct {
 // Build is pure. Errors come first. The areas take turns, so that many problems of one area hide no other area.
 func Build(in Input) *Report {
 	r := &Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers, Problems: []Problem{}}
-	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkWorkloads, checkLoadBalancers, checkSites,
-		checkKeptHosts, checkCertificates, checkBackups, checkKeys, checkDeletions} {
+	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkNamespaces, checkWorkloads, checkLoadBalancers,
+		checkSites, checkKeptHosts, checkCertificates, checkBackups, checkKeys, checkDeletions} {
 		r.listed = map[Severity]int{}
 		check(r, in)
 	}
