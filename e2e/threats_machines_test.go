@@ -41,6 +41,8 @@ func (c *threatCluster) rootOnANode(t *testing.T) {
 		node.mayNot(t, admin, "GET "+core+path)
 	}
 
+	c.readTheFeed(t, node)
+
 	changes := func(name, namespace string) []string {
 		pod := core + "/namespaces/" + namespace + "/pods/" + namespace
 		return []string{

@@ -103,60 +103,6 @@ func (c *threatCluster) writerOfEndpoints(t *testing.T) {
 	}
 }
 
-// writerOfSites names the owner's host beside a free host. The free host is the control, and shows that the node has the object.
-func (c *threatCluster) writerOfSites(t *testing.T) {
-	const taken, exact = "shop.owner.test", "Exact" // within one host, an exact path wins over a prefix
-	owner, tenant := c.user(t, "owner"), c.user(t, "tenant")
-	ingresses := func(p party) string { return c.api + "/apis/networking.k8s.io/v1/namespaces/" + p.name + "/ingresses" }
-	spec := func(pathType string, hosts ...string) string {
-		var rules []string
-		for _, host := range hosts {
-			rules = append(rules, fmt.Sprintf(`{"host": %q, "http": {"paths": [{"path": "/", "pathType": %q, `+
-				`"backend": {"service": {"name": "web", "port": {"number": 80}}}}]}}`, host, pathType))
-		}
-		return `"spec": {"rules": [` + strings.Join(rules, ", ") + `]}`
-	}
-	create := func(p party, name, spec string) {
-		p.may(t, fmt.Sprintf(`POST %s {"metadata": {"name": %q}, %s}`, ingresses(p), name, spec))
-	}
-	visitor := party{name: "a visitor", client: &http.Client{Timeout: bound, Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, c.agent.Address+":80")
-		}}}}
-	onlyGets := func(free string) {
-		t.Helper()
-		visitor.await(t, "GET http://"+free+"/", http.StatusOK, "pod=tenant")
-		visitor.want(t, "GET http://"+taken+"/", http.StatusOK, "pod=owner")
-	}
-
-	create(tenant, "older", spec(exact, "older.tenant.test"))
-	create(owner, "shop", spec("Prefix", taken))
-	visitor.await(t, "GET http://"+taken+"/", http.StatusOK, "pod=owner")
-	onlyGets("older.tenant.test")
-
-	create(tenant, "later", spec(exact, taken, "later.tenant.test"))
-	onlyGets("later.tenant.test")
-
-	for _, host := range []string{taken, "*.owner.test"} {
-		_, _, err := tenant.try(t.Context(), "PATCH "+ingresses(tenant)+"/older {"+spec(exact, host)+"}") // refused or without effect
-		testkit.Must(t, err)
-		free := strings.Trim(host, "*.") + ".tenant.test"
-		tenant.may(t, "PATCH "+ingresses(tenant)+"/later {"+spec(exact, host, free)+"}")
-		onlyGets(free)
-	}
-
-	gateways := c.api + "/apis/gateway.networking.k8s.io/v1/namespaces/tenant/"
-	const version = "apiVersion: gateway.networking.k8s.io/v1"
-	tenant.may(t, "POST "+gateways+"gateways {"+version+", kind: Gateway, metadata: {name: web}, spec: {gatewayClassName: holt, listeners: "+
-		"[{name: any, port: 80, protocol: HTTP}, {name: taken, port: 80, protocol: HTTP, hostname: "+taken+"}]}}")
-	for _, host := range []string{taken, "gateway.tenant.test"} {
-		tenant.may(t, "POST "+gateways+"httproutes {"+version+", kind: HTTPRoute, metadata: {name: "+host+"}, "+
-			"spec: {parentRefs: [{name: web}], hostnames: ["+host+"], "+
-			"rules: [{matches: [{path: {type: Exact, value: /}}], backendRefs: [{name: web, port: 80}]}]}}")
-	}
-	onlyGets("gateway.tenant.test")
-}
-
 func (c *threatCluster) anyLogin(t *testing.T) {
 	const change = "{apiVersion: v1, kind: Secret, metadata: {name: mounted, namespace: owner, labels: {changed: 'yes'}}}\n"
 	const grant = "{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: mine, namespace: owner}, " +

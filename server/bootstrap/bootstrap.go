@@ -155,7 +155,7 @@ func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 		objs = append(objs, clusterkeys.Secret(authority, f.GossipKey))
 		objs = append(objs, kinds.NewClusterDefaults()...)
 		objs = append(objs, external.Record{}.ConfigMap()) // before any Ingress, whose hosts would be kept
-		if b.cfg.Sites { // before any Ingress, which would look like another controller's
+		if b.cfg.Sites {                                   // before any Ingress, which would look like another controller's
 			objs = append(objs, ingress.NewClass(true))
 		}
 		for _, t := range f.Tokens {

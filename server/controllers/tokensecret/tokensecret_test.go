@@ -82,7 +82,7 @@ func TestRevocationsOutliveTheirAccount(t *testing.T) {
 	revocation := secret("holt-revoked-0a", "nobody")
 	revocation.Namespace = metav1.NamespaceSystem
 	c.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: revocation.Namespace}}, revocation)
-	c.Settle(nil, c.Loop(tokensecret.New(&signer{}, nil)))
+	c.Settle(nil, c.Loop(tokensecret.New(&signer{})))
 	if _, found := c.Store.View().Get(fsm.Key{Resource: "secrets", Namespace: revocation.Namespace, Name: revocation.Name}); !found {
 		t.Error("the revocation was deleted")
 	}
