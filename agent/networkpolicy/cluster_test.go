@@ -121,7 +121,8 @@ func (c *cluster) start(t *testing.T, n *node) {
 	n.enforcer = c.newEnforcer(t, n)
 	var err error
 	n.proxy, err = proxy.Start(proxy.Config{Node: n.host.name, NodeIPs: n.host.addrs, PodCIDRs: subnets, ClusterCIDRs: pods,
-		ServiceRanges: n.net.ServiceRanges, Secret: []byte("secret"), Interceptor: n.net, Enter: n.host.ns.Do, Loops: 1, MaxConns: 1 << 16,
+		ServiceRanges: n.net.ServiceRanges, Secrets: [][]byte{[]byte("secret")},
+		Interceptor: n.net, Enter: n.host.ns.Do, Loops: 1, MaxConns: 1 << 16,
 		Nodes: func() []*corev1.Node { return []*corev1.Node{c.nodes[0].object, c.nodes[1].object} },
 		DNS:   dns.New(dns.Config{Domain: "cluster.local"}, quiet), DNSAddr: dnsAddr,
 		Permits: n.enforcer.Permits, Changed: n.enforcer.SetDestination}, quiet)
