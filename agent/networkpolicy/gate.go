@@ -52,10 +52,11 @@ type gate struct {
 	changedClients   map[string]bool
 	changedFrontends map[*frontend]bool
 
-	unchecked map[*frontend]bool
-	rechecked time.Time
-	steps     int64 // of this update
-	size      int   // in elements
+	unchecked  map[*frontend]bool
+	rechecked  time.Time
+	chainUsers map[blocksChain]int
+	steps      int64 // of this update
+	size       int   // in elements
 }
 
 type frontend struct {
@@ -63,7 +64,23 @@ type frontend struct {
 	backends  []netip.AddrPort
 	open      bool            // some backend admits every client
 	permitted map[string]bool // the links that have an element
-	chainSize int             // of the chain for other clients, in elements
+	chain     blocksChain     // zero unless other clients are admitted by blocks
+}
+
+// blocksChain describes the chain that admits other clients by the blocks of some rules.
+type blocksChain struct {
+	name string
+	size int // in elements
+}
+
+func blocksChainOf(f *family, rules map[string]*rule) (c blocksChain) {
+	if len(rules) > 0 {
+		c.name = "from" + f.suffix + "_" + digest(slices.Sorted(maps.Keys(rules)))
+	}
+	for _, r := range rules {
+		c.size += elementsPerRule + len(r.blocks)
+	}
+	return c
 }
 
 func newGate(cfg Config, m *model, t *table) *gate {
@@ -72,7 +89,7 @@ func newGate(cfg Config, m *model, t *table) *gate {
 		clients:   map[string]*endpoint{loopback: {addrs: cfg.NodeIPs}},
 		frontends: map[destination]*frontend{}, byBackend: map[netip.Addr]map[*frontend]bool{},
 		changedClients: map[string]bool{}, changedFrontends: map[*frontend]bool{},
-		unchecked: map[*frontend]bool{}, rechecked: time.Now()}
+		unchecked: map[*frontend]bool{}, rechecked: time.Now(), chainUsers: map[blocksChain]int{}}
 }
 
 // sets returns the permitted pairs of link and destination, the map from a destination to its chain for all other
@@ -120,7 +137,7 @@ func (g *gate) othersChain(f *family, rules map[string]*rule, open bool) *object
 	if len(rules) == 0 {
 		return g.table.chain("closed", func(c *object) { c.rule(counted, drop) })
 	}
-	return g.table.chain("from"+f.suffix+"_"+digest(slices.Sorted(maps.Keys(rules))), func(c *object) {
+	return g.table.chain(blocksChainOf(f, rules).name, func(c *object) {
 		c.rule(lookUp(g.restricted, inputLink), counted, drop)
 		c.rule(inputLink.is([]byte(linkKey(loopback))...), counted, drop)
 		for _, r := range rules {
@@ -199,7 +216,7 @@ func (g *gate) updateFrontend(f *frontend) {
 	for link := range f.permitted {
 		g.permit(link, f, false)
 	}
-	g.size, f.chainSize = g.size-f.chainSize, 0
+	g.setChain(f, blocksChain{})
 	if len(f.backends) == 0 {
 		g.table.keep(others, f.key(), false)
 		delete(g.frontends, f.destination)
@@ -218,11 +235,7 @@ func (g *gate) check(f *frontend) *object {
 	}
 	var rules map[string]*rule
 	rules, f.open = g.model.outsideClients(f.protocol, f.backends)
-	g.size, f.chainSize = g.size-f.chainSize, 0
-	for _, r := range rules {
-		f.chainSize += elementsPerRule + len(r.blocks)
-	}
-	if g.size += f.chainSize; g.size > mostGateSize {
+	if g.setChain(f, blocksChainOf(familyOf(f.addr.Addr()), rules)); g.size > mostGateSize {
 		return nil
 	}
 	for link := range g.clients {
@@ -231,6 +244,21 @@ func (g *gate) check(f *frontend) *object {
 		}
 	}
 	return g.othersChain(familyOf(f.addr.Addr()), rules, f.open)
+}
+
+// setChain counts a chain's size once, however many frontends share the chain.
+func (g *gate) setChain(f *frontend, now blocksChain) {
+	if old := f.chain; old.size > 0 {
+		if g.chainUsers[old]--; g.chainUsers[old] == 0 {
+			delete(g.chainUsers, old)
+			g.size -= old.size
+		}
+	}
+	if f.chain = now; now.size > 0 {
+		if g.chainUsers[now]++; g.chainUsers[now] == 1 {
+			g.size += now.size
+		}
+	}
 }
 
 // spend counts a decision about so many terms, and reports whether this update may make it.

@@ -211,6 +211,9 @@ func TestLargeSetsChangeByElements(t *testing.T) {
 	connects(t, c.outside, c.pods[0].addrs[1:], 80, "xa")
 	const rules = "nft --handle --terse --stateless list table inet holt-policy"
 	before := n.host.ns.Shell(t, rules)
+	if strings.Contains(before, "unchecked") {
+		t.Error("the gate has counted one chain for each of its destinations")
+	}
 	for _, p := range peers[1:] {
 		n.enforcer.SetPeer(p, nil)
 	}
