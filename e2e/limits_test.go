@@ -76,7 +76,8 @@ func limitCases() []limitCase {
 		}},
 		{"pending-pods", 200, 1, listed("pods", nowhere, "")},
 		{"cronjobs", 20, 1, listed("batch/cronjobs",
-			`schedule: "* * * * *", concurrencyPolicy: Forbid, jobTemplate: {spec: {template: {spec: {restartPolicy: Never, `+nowhere+"}}}}", "")},
+			`schedule: "* * * * *", concurrencyPolicy: Forbid, `+
+				`jobTemplate: {spec: {template: {spec: {restartPolicy: Never, `+nowhere+"}}}}", "")},
 		{"claims", 20, 1, listed("persistentvolumeclaims", "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}", "")},
 		{"bytes", 2 << 20, 250_000, padded("configmaps", "data: {}")},
 		{"pod-bytes", 2 << 20, 250_000, padded("pods", "spec: {"+nowhere+"}")},
@@ -87,7 +88,8 @@ func limitCases() []limitCase {
 			"name: v#, projected: {sources: [{serviceAccountToken: {path: t}}]}")},
 		{"mounts-per-pod", 20, 0, listed("pods", "automountServiceAccountToken: false, volumes: [{name: v, emptyDir: {}}], "+
 			"containers: [{"+tenantContainer+", volumeMounts: LIST}]", "name: v, mountPath: /m#, subPath: s#")},
-		{"ports-per-pod", 200, 0, listed("pods", "containers: [{"+tenantContainer+", ports: LIST}]", "containerPort: #, hostPort: #, protocol: UDP")},
+		{"ports-per-pod", 200, 0, listed("pods", "containers: [{"+tenantContainer+", ports: LIST}]",
+			"containerPort: #, hostPort: #, protocol: UDP")},
 		{"sctp-ports-per-pod", 0, 0, listed("pods", "containers: [{"+tenantContainer+", ports: LIST}]",
 			"containerPort: #, hostPort: #, protocol: SCTP")},
 	}
@@ -190,9 +192,8 @@ func TestANamespaceHarmsOnlyItself(t *testing.T) {
 			bystander(lc.limit)
 		}
 	}
-	if _, err := c.Kubectl(within(t, bound), "annotate", "--as=tenant", "--overwrite", "namespace", "bytes", limits.Prefix+"bytes=1Ti"); err == nil {
-		t.Error("the tenant has raised its own limit")
-	}
+	node.awaitOutput(t, `User "tenant" cannot patch`,
+		"annotate", "--as=tenant", "--overwrite", "namespace", "bytes", limits.Prefix+"bytes=1Ti")
 
 	// A control loop adds the endpoints. The first pod fits.
 	u.enter("endpoints")
@@ -223,7 +224,8 @@ func TestANamespaceHarmsOnlyItself(t *testing.T) {
 	bystander("restart")
 	awaitCondition := func(want bool) {
 		t.Helper()
-		testkit.Must(t, harness.AwaitCommand(within(t, bound), fmt.Sprint(noderules.Condition, " is ", want), func(ctx context.Context) error {
+		what := fmt.Sprint(noderules.Condition, " is ", want)
+		testkit.Must(t, harness.AwaitCommand(within(t, bound), what, func(ctx context.Context) error {
 			out, err := c.Kubectl(ctx, "get", "nodes", "-o", `jsonpath={..conditions[?(@.type=="`+noderules.Condition+`")].message}`)
 			if err == nil && (want && !strings.Contains(out, "namespace policy-terms") || !want && out != "") {
 				return fmt.Errorf("its message is %q", out)

@@ -153,7 +153,8 @@ func TestALimitPerObjectIsNoSum(t *testing.T) {
 
 func TestAnnotationsOfLimitsAreChecked(t *testing.T) {
 	l := newLimited()
-	for _, bad := range [][2]string{{"byte", "1"}, {"bytes", ""}, {"bytes", "-1"}, {"bytes", "1GB"}, {"bytes", "0.5"}, {"bytes", "1e999999999"}} {
+	for _, bad := range [][2]string{{"byte", "1"}, {"bytes", ""}, {"bytes", "-1"}, {"bytes", "1GB"},
+		{"bytes", "0.5"}, {"bytes", "1e999999999"}} {
 		if err := l.set(bad[0], bad[1]); !apierrors.IsForbidden(err) {
 			t.Errorf("%s=%s: got %v", bad[0], bad[1], err)
 		}

@@ -22,7 +22,8 @@ func TestWhatCounts(t *testing.T) {
 	}{
 		{"services", &corev1.Service{}, `spec: {type: LoadBalancer, externalIPs: [a, b], healthCheckNodePort: 1,
   loadBalancerSourceRanges: [a, b], ports: [{nodePort: 2}, {protocol: SCTP}]}`,
-			map[string]int64{"services": 1, "service-ports": 6, "sctp-ports": 3, "node-ports": 2, "load-balancers": 1, "source-ranges": 12}},
+			map[string]int64{"services": 1, "service-ports": 6, "sctp-ports": 3, "node-ports": 2, "load-balancers": 1,
+				"source-ranges": 12}},
 		{"services", &corev1.Service{}, `{spec: {ports: [{}]},
   metadata: {annotations: {service.beta.kubernetes.io/load-balancer-source-ranges: "10.0.0.0/8,::/0"}}}`,
 			map[string]int64{"services": 1, "service-ports": 1, "source-ranges": 2}},
