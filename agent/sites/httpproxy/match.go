@@ -60,15 +60,16 @@ func compileMatch(spec *routing.Match) matcher {
 }
 
 // matchesInTurn returns an error if the namespace's turn did not come.
-func (c *rule) matchesInTurn(r *request) (bool, error) {
-	if m := &c.matcher; m.size > 0 {
+func (r *request) matchesInTurn(candidate *rule) (bool, error) {
+	m := &candidate.matcher
+	if m.size > 0 {
 		if r.matching += m.size * m.inputLength(r); r.matching > quickMatching {
 			var matches bool
-			err := c.share.matching.run(r.ctx, func() { matches = m.matches(r) })
+			err := candidate.share.matching.run(r.ctx, func() { matches = m.matches(r) })
 			return matches, err
 		}
 	}
-	return c.matcher.matches(r), nil
+	return m.matches(r), nil
 }
 
 // inputLength returns the length of all that the matcher reads.

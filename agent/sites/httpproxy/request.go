@@ -150,7 +150,7 @@ func (r *request) findRoute(t *table) bool {
 		}
 		var err error
 		found := l.route(r.host, func(candidate *rule) (matches bool) {
-			matches, err = candidate.matchesInTurn(r)
+			matches, err = r.matchesInTurn(candidate)
 			return matches || err != nil // a later rule may be less protected
 		})
 		if err != nil {

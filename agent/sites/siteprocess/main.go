@@ -30,7 +30,7 @@ func Main(ctx context.Context, args []string) error {
 	if _, err := x509.SystemCertPool(); err != nil {
 		slog.Warn("the machine's trusted roots cannot be read, so no public certificate is valid", "error", err)
 	}
-	time.Now().Zone()
+	_ = time.Local.String()
 	_ = os.WriteFile("/proc/self/comm", []byte("holt-sites"), 0) // ps would show "exe"
 	if err := closeInherited(); err != nil {
 		return err

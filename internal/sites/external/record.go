@@ -48,7 +48,7 @@ func ParseRecord(c *corev1.ConfigMap) (*Record, error) {
 	r := &Record{Servers: servers, Kept: map[Target][]netip.Addr{}}
 	for line := range strings.Lines(c.Data[KeptKey]) {
 		if words := strings.Fields(line); len(words) > 0 && !r.keep(words) {
-			errs = errors.Join(errs, fmt.Errorf("%s: write %q as NAMESPACE %s|%s HOST:PORT ADDRESS...",
+			errs = errors.Join(errs, fmt.Errorf("%s: write %q as NAMESPACE %s|%s HOST:PORT ADDRESSES",
 				KeptKey, strings.TrimSpace(line), Name, AuthURL))
 		}
 	}

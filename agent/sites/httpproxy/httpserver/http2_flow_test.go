@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 the library's client takes a connection that the test has made
+
 package httpserver
 
 import (

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 the test compares with this library's own server
+
 package httpserver
 
 import (
