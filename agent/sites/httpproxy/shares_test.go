@@ -106,7 +106,7 @@ func TestCostlyPatternsRunInTheirNamespacesTurn(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := &request{ctx: ctx, path: requestPath{decoded: long}}
-	if _, err := s.proxy.table.Load().hosts["tenant.test"][0].routes[0].rule.matchesInTurn(r); err == nil {
+	if _, err := r.matchesInTurn(s.proxy.table.Load().hosts["tenant.test"][0].routes[0].rule); err == nil {
 		t.Error("a costly match has not waited for its turn")
 	}
 	<-tenant.matching
