@@ -38,7 +38,8 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision,
 		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize,
 	}, w.pods, cfg.Log)
-	server := streams.NewServer(ctx, withRotation(self, w.pods, withUpgrades(cfg.Upgrades, self.identity.GossipKeys, handler)), cfg.Log)
+	handler = withRotation(cfg.Name, self, w.pods, withUpgrades(cfg.Upgrades, self.identity.GossipKeys, handler))
+	server := streams.NewServer(ctx, handler, cfg.Log)
 	server.TLSConfig = self.identity.ServerTLS("h2", "http/1.1")
 	return kubeletPort{listener, server}, nil
 }

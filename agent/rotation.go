@@ -11,7 +11,7 @@ import (
 
 // withRotation adds the route by which a server makes the agent follow a rotation of keys. Users of nodes/proxy reach it too,
 // so it takes no keys: the agent reads them from the API.
-func withRotation(self member, manager *pods.Manager, next http.Handler) http.Handler {
+func withRotation(node string, self member, manager *pods.Manager, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != join.PathProgress {
 			next.ServeHTTP(w, r)
@@ -23,7 +23,9 @@ func withRotation(self member, manager *pods.Manager, next http.Handler) http.Ha
 			return
 		}
 		var progress join.Progress
-		if err := self.identity.FollowKeys(r.Context(), self.api, req.Revision); err != nil {
+		if req.Node != node {
+			progress.Behind = "the node " + node + " has its address"
+		} else if err := self.identity.FollowKeys(r.Context(), self.api, req.Revision); err != nil {
 			progress.Behind = "it cannot take the keys: " + err.Error()
 		} else if req.Pods {
 			progress.Pods = manager.RefreshVolumes(req.Revision)

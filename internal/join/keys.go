@@ -23,6 +23,8 @@ type Keys struct {
 // ProgressRequest asks a machine to take the keys of a revision.
 type ProgressRequest struct {
 	Revision uint64 `json:"revision"`
+	// Node is the name of the asked node, because another machine may have its address now.
+	Node string `json:"node,omitempty"`
 	// Pods asks an agent to give its pods new tokens and CA bundles too.
 	Pods bool `json:"pods,omitempty"`
 }

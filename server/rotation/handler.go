@@ -60,8 +60,8 @@ type Handler struct {
 	Controllers []controllers.Controller
 	Log         *slog.Logger
 
-	writing  sync.Mutex // held while a phase is written
-	finished finished
+	writing sync.Mutex // held while a phase is written
+	answers answers
 }
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

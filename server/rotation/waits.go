@@ -8,13 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -43,26 +43,35 @@ type Wait struct {
 
 var errTooOld = errors.New("its release cannot rotate keys: upgrade it with holt upgrade")
 
-// finished remembers the nodes that have done a phase, so that a large cluster is asked once and not in every round.
-type finished struct {
+// answers remembers each node's last answer in a phase, because one round may be too short for a large cluster.
+type answers struct {
 	mu       sync.Mutex
-	revision uint64             // guarded by mu, like nodes
-	nodes    map[types.UID]bool // their machines and pods have the keys of that revision
+	revision uint64 // guarded by mu, like nodes
+	nodes    map[types.UID]answer
 }
 
-func (f *finished) has(revision uint64, node types.UID) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.revision == revision && f.nodes[node]
+type answer struct {
+	asked time.Time // zero if the node was never asked
+	waits []Wait
+	final bool // the node and its pods have the keys
 }
 
-func (f *finished) add(revision uint64, node types.UID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.revision != revision {
-		f.revision, f.nodes = revision, map[types.UID]bool{}
+func (a *answers) get(revision uint64, node types.UID) answer {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.revision != revision {
+		return answer{}
 	}
-	f.nodes[node] = true
+	return a.nodes[node]
+}
+
+func (a *answers) set(revision uint64, node types.UID, last answer) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.revision != revision {
+		a.revision, a.nodes = revision, map[types.UID]answer{}
+	}
+	a.nodes[node] = last
 }
 
 // waits asks all machines to take the keys of v, and lists what is behind. What Step.Force waits for comes first.
@@ -72,38 +81,48 @@ func (h *Handler) waits(ctx context.Context, v fsm.View, s State) []Wait {
 	published := len(all) == 0 // before that, pods would read the old bundle again
 	req := join.ProgressRequest{Revision: secret.Revision, Pods: published && (s.Has(CA) || s.Has(Token))}
 
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	note := func(more []Wait) {
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, more...)
-	}
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	for _, m := range h.Members() {
-		wg.Go(func() { note(h.serverWaits(ctx, m.Name, m.Address, req)) })
+	var wg sync.WaitGroup
+	members := h.Members()
+	ofServers := make([][]Wait, len(members))
+	for i, m := range members {
+		wg.Go(func() { ofServers[i] = h.serverWaits(ctx, m.Name, m.Address, req) })
 	}
-	nodes, slots := slices.Collect(v.List("nodes", "")), make(chan struct{}, maxAsks)
-	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] }) // silent nodes must not use up every round
-	for _, o := range nodes {
-		node := o.Value.(*corev1.Node)
-		if h.finished.has(req.Revision, node.UID) {
-			continue
-		}
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			waits := h.nodeWaits(ctx, node, req)
-			if note(waits); len(waits) == 0 && published && s.Phase != None { // before a rotation, a node may be downgraded
-				h.finished.add(req.Revision, node.UID)
-			}
-		})
-	}
+	// Before a rotation no answer is final, because the node may be downgraded.
+	ofNodes := h.askNodes(ctx, v, req, published && s.Phase != None)
 	wg.Wait()
+	all = slices.Concat(all, slices.Concat(ofServers...), ofNodes)
 	slices.SortFunc(all, func(a, b Wait) int {
 		return cmp.Or(strings.Compare(fmt.Sprint(a.Optional), fmt.Sprint(b.Optional)), strings.Compare(a.For, b.For))
 	})
+	return all
+}
+
+// askNodes asks until ctx ends, beginning with the nodes whose answers are oldest. It returns the last answers of all nodes.
+func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressRequest, final bool) (all []Wait) {
+	last := func(o *fsm.Object) answer { return h.answers.get(req.Revision, o.Value.GetUID()) }
+	nodes := slices.SortedFunc(v.List("nodes", ""), func(a, b *fsm.Object) int { return last(a).asked.Compare(last(b).asked) })
+	var asks errgroup.Group
+	asks.SetLimit(maxAsks)
+	for _, o := range nodes {
+		if !last(o).final && ctx.Err() == nil {
+			asks.Go(func() error {
+				if waits := h.nodeWaits(ctx, o.Value.(*corev1.Node), req); ctx.Err() == nil {
+					h.answers.set(req.Revision, o.Value.GetUID(), answer{time.Now(), waits, final && len(waits) == 0})
+				}
+				return nil
+			})
+		}
+	}
+	_ = asks.Wait() // no function fails
+	for _, o := range nodes {
+		if a := last(o); a.asked.IsZero() {
+			all = append(all, Wait{For: "node/" + o.Name, Why: "it will be asked in the next round"})
+		} else {
+			all = append(all, a.waits...)
+		}
+	}
 	return all
 }
 
@@ -134,28 +153,32 @@ func (h *Handler) serverWaits(ctx context.Context, name, address string, req joi
 	return []Wait{{For: "server/" + name, Why: why}}
 }
 
-func (h *Handler) nodeWaits(round context.Context, node *corev1.Node, req join.ProgressRequest) (all []Wait) {
+func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.ProgressRequest) (all []Wait) {
 	var progress join.Progress
+	req.Node = node.Name
 	base, transport, err := h.Agents.Agent(node)
 	if err == nil {
-		progress, err = ask(round, transport, base.String(), req)
+		progress, err = ask(ctx, transport, base.String(), req)
 	}
 	name := "node/" + node.Name
 	switch {
-	case err != nil && round.Err() != nil:
-		return []Wait{{For: name, Why: "it will be asked in the next round"}}
 	case errors.Is(err, errTooOld):
 		return []Wait{{For: name, Why: err.Error()}}
 	case err != nil:
-		return []Wait{{name, fmt.Sprintf("it does not answer (%v): start it, or run: kubectl delete node %s", err, node.Name), true}}
+		return []Wait{{name, fmt.Sprintf("it does not answer (%s): start it, or run: kubectl delete node %s",
+			printable(err.Error()), node.Name), true}}
 	case progress.Behind != "":
-		return []Wait{{name, progress.Behind, true}}
+		return []Wait{{name, fmt.Sprintf("%s; if it is gone for good, run: kubectl delete node %s", printable(progress.Behind), node.Name), true}}
 	}
 	for _, pod := range progress.Pods {
-		all = append(all, Wait{"pod/" + pod, "its volumes may have an old CA bundle or token; if that lasts, see the log of " + name, true})
+		all = append(all, Wait{"pod/" + printable(pod),
+			"its volumes may have an old CA bundle or token; if that lasts, see the log of " + name, true})
 	}
 	return all
 }
+
+// printable bounds a node's text, and escapes what could control a terminal.
+func printable(text string) string { return strings.Trim(fmt.Sprintf("%.400q", text), `"`) }
 
 func ask(ctx context.Context, transport http.RoundTripper, base string, req join.ProgressRequest) (p join.Progress, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
