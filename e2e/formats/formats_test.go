@@ -17,13 +17,17 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/clusterkeys"
 )
 
 func TestDataFolderOfEachRelease(t *testing.T) {
@@ -78,16 +82,22 @@ func checkServes(t *testing.T, c server.Config, dir string, released objects, op
 	}()
 	defer func() { cancel(); <-ended }()
 
-	// The recorded certificates expire, so the client checks none and shows none. Nor does it wait for Config.Ready: a server
-	// at a new port connects to itself before that.
-	url := "https://" + netip.AddrPortFrom(c.Bind, c.Port).String()
-	api, err := client.New([]string{url}, &tls.Config{InsecureSkipVerify: true}, "formats")
-	testkit.Must(t, err)
-	defer api.Close()
+	// The recorded certificates expire, so the clients check none. Nor do they wait for Config.Ready: a server at a new port
+	// connects to itself before that.
+	connect := func(certificates ...tls.Certificate) *client.Client {
+		url := "https://" + netip.AddrPortFrom(c.Bind, c.Port).String()
+		api, err := client.New([]string{url}, &tls.Config{InsecureSkipVerify: true, Certificates: certificates}, "formats")
+		testkit.Must(t, err)
+		t.Cleanup(api.Close)
+		return api
+	}
+	api, byToken := connect(adminCertificate(t, released)), connect()
 	token, err := os.ReadFile(filepath.Join(dir, "token"))
 	testkit.Must(t, err)
-	api.Login = bearer(token)
-	testkit.Must(t, harness.Await(ctx, "the server serves", func(ctx context.Context) error { return get(ctx, api, "/api/v1/namespaces", nil) }))
+	byToken.Login = bearer(token)
+	testkit.Must(t, harness.Await(ctx, "the server takes the release's token", func(ctx context.Context) error {
+		return get(ctx, byToken, "/api/v1/namespaces", nil)
+	}))
 	got := objects{}
 	for path, want := range released {
 		testkit.Must(t, got.read(ctx, api, path))
@@ -102,6 +112,19 @@ func checkServes(t *testing.T, c server.Config, dir string, released objects, op
 		t.Errorf("want the changed ConfigMap and not the deleted one, got %v", got[configMaps])
 	}
 	testkit.Must(t, api.Create(ctx, harness.ConfigMaps, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "new"}}))
+}
+
+// adminCertificate is signed by the release's CA. Only such a certificate reads the cluster's own keys.
+func adminCertificate(t *testing.T, released objects) tls.Certificate {
+	var secret corev1.Secret
+	testkit.Must(t, runtime.DefaultUnstructuredConverter.FromUnstructured(released["/api/v1/secrets"]["kube-system/holt-cluster"], &secret))
+	ca, err := pki.LoadAuthority(secret.Data[clusterkeys.CACert], secret.Data[clusterkeys.CAKey])
+	testkit.Must(t, err)
+	pair, err := ca.Issue(pki.Subject{User: auth.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
+	testkit.Must(t, err)
+	certificate, err := tls.X509KeyPair(pair.CertPEM, pair.KeyPEM)
+	testkit.Must(t, err)
+	return certificate
 }
 
 var ignoreRevision = cmpopts.IgnoreMapEntries(func(key string, _ any) bool { return key == "resourceVersion" })
