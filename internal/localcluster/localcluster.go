@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/holt-project/holt/internal/client"
 )
 
 // Cluster is a handle on a cluster. Any number may exist for one cluster, in any number of processes.
@@ -198,7 +196,7 @@ func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {
 // leads is false for a server that does not answer.
 func leads(ctx context.Context, cluster API, h *host) bool {
 	leader, err := cluster.Status(ctx, h.Address)
-	if client.IsUnknownAuthority(err) { // after holt rotate, only the server's own file works
+	if err != nil { // after holt rotate, only the server's own file works
 		if own, err := (adminKubeconfig{file: filepath.Join(h.paths.data, "admin.kubeconfig")}).api(); err == nil {
 			leader, _ = own.Status(ctx, h.Address)
 		}
