@@ -96,18 +96,19 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 	plans *plan.Handler, upgrader, scrapes http.Handler, issuer *tokens.Authority) routes {
 	joins := newJoins(cfg, m.state(), m.gossip, m.keys)
 	extra := map[string]http.Handler{
-		join.PathCA:        http.HandlerFunc(joins.CA),
-		join.PathJoin:      http.HandlerFunc(joins.Join),
-		join.PathRenew:     http.HandlerFunc(joins.Renew),
-		join.PathKeys:      http.HandlerFunc(joins.Keys),
-		join.PathMembers:   newMembers(m.kinds, m.store, m.raft, m.servers(), cfg.Log),
-		join.PathStatus:    membership.Status(reporter.Own),
-		overview.Path:      reporter.Overview(site.FeedSources(), m.servers()),
-		keyring.PathKeys:   m.keyring.Handler(),
-		api.PathWhy:        explain.Pods(m.state()),
-		api.PathWhyIngress: explain.Ingresses(m.state(), site.Off, site.HostClaims()),
-		upgrade.Path:       upgrader,
-		pathMetrics:        scrapes,
+		join.PathCA:         http.HandlerFunc(joins.CA),
+		join.PathJoin:       http.HandlerFunc(joins.Join),
+		join.PathRenew:      http.HandlerFunc(joins.Renew),
+		join.PathRenewAdmin: http.HandlerFunc(joins.RenewAdmin),
+		join.PathKeys:       http.HandlerFunc(joins.Keys),
+		join.PathMembers:    newMembers(m.kinds, m.store, m.raft, m.servers(), cfg.Log),
+		join.PathStatus:     membership.Status(reporter.Own),
+		overview.Path:       reporter.Overview(site.FeedSources(), m.servers()),
+		keyring.PathKeys:    m.keyring.Handler(),
+		api.PathWhy:         explain.Pods(m.state()),
+		api.PathWhyIngress:  explain.Ingresses(m.state(), site.Off, site.HostClaims()),
+		upgrade.Path:        upgrader,
+		pathMetrics:         scrapes,
 	}
 	maps.Copy(extra, m.backups.Routes())
 	maps.Copy(extra, issuer.Documents(m.store.View))

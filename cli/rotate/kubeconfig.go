@@ -66,7 +66,7 @@ func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
 	if err != nil {
 		return err
 	}
-	cert, err := join.Renew(ctx, r.api, csr, nil)
+	cert, err := join.RenewAdmin(ctx, r.api, csr)
 	if err != nil {
 		return err
 	}

@@ -86,6 +86,7 @@ func newWorld(t testing.TB) *world {
 	mux.HandleFunc(join.PathJoin, w.handler.Join)
 	mux.HandleFunc(join.PathKeys, w.handler.Keys)
 	mux.HandleFunc(join.PathRenew, w.handler.Renew)
+	mux.HandleFunc(join.PathRenewAdmin, w.handler.RenewAdmin)
 	w.server = w.serve(t, mux, membership.ServerSubject("s1", netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("10.43.0.1")))
 	return w
 }

@@ -45,14 +45,35 @@ func (h *Handler) Keys(w http.ResponseWriter, r *http.Request) {
 	admin.WriteJSON(w, http.StatusOK, cluster.Keys)
 }
 
-// Renew signs a new certificate for the agent or the administrator that shows a valid one. It takes all names from that
-// one, and none from the signing request. Only an agent's address can change: see movedAddress.
+// Renew signs a new certificate for the agent that shows a valid one. Only its address can change: see movedAddress.
 func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
-	agent := fromAgent(r)
-	if user, _ := (auth.Certificates{}).Authenticate(r); !agent && !user.In(auth.AdminGroup) {
-		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent or an administrator can renew a certificate"})
+	if !fromAgent(r) {
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that shows its certificate can renew it"})
 		return
 	}
+	old := *r.TLS.PeerCertificates[0] // a copy: the connection's other requests share it
+	if r.URL.Query().Has(join.RenewAddress) {
+		address, err := h.movedAddress(r, strings.TrimPrefix(old.Subject.CommonName, auth.NodePrefix))
+		if err != nil {
+			writeFailure(w, err)
+			return
+		}
+		old.IPAddresses = []net.IP{address.AsSlice()}
+	}
+	h.renew(w, r, &old)
+}
+
+// RenewAdmin signs a new certificate for the administrator that shows a valid one.
+func (h *Handler) RenewAdmin(w http.ResponseWriter, r *http.Request) {
+	if user, _ := (auth.Certificates{}).Authenticate(r); !user.In(auth.AdminGroup) {
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "this needs an administrator's certificate: use a server's admin.kubeconfig"})
+		return
+	}
+	h.renew(w, r, r.TLS.PeerCertificates[0])
+}
+
+// renew takes all names from old, and none from the signing request.
+func (h *Handler) renew(w http.ResponseWriter, r *http.Request, old *x509.Certificate) {
 	csr, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
 	if err != nil {
 		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "the signing request cannot be read: " + err.Error()})
@@ -63,16 +84,7 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
 		admin.WriteJSON(w, http.StatusServiceUnavailable, join.Refusal{Error: err.Error()})
 		return
 	}
-	old := *r.TLS.PeerCertificates[0] // a copy: the connection's other requests share it
-	if agent && r.URL.Query().Has(join.RenewAddress) {
-		address, err := h.movedAddress(r, strings.TrimPrefix(old.Subject.CommonName, auth.NodePrefix))
-		if err != nil {
-			writeFailure(w, err)
-			return
-		}
-		old.IPAddresses = []net.IP{address.AsSlice()}
-	}
-	cert, err := cluster.Authority.Renew(&old, csr, time.Now())
+	cert, err := cluster.Authority.Renew(old, csr, time.Now())
 	if err != nil {
 		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: err.Error()})
 		return

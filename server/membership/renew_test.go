@@ -13,21 +13,40 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server/auth"
 )
+
+func (w *world) clientOf(t *testing.T, id pki.Identity) *client.Client {
+	t.Helper()
+	tls, err := id.PeerTLS()
+	testkit.Must(t, err)
+	c, err := client.New([]string{w.server.URL}, tls, "test")
+	testkit.Must(t, err)
+	t.Cleanup(c.Close)
+	return c
+}
 
 func (w *world) renew(t *testing.T, id pki.Identity, csr []byte, query string) (got join.Renewal, err error) {
 	t.Helper()
-	tls, err := id.PeerTLS()
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := client.New([]string{w.server.URL}, tls, "test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	err = c.Do(t.Context(), client.Request{Method: http.MethodPost, Path: join.PathRenew, Query: query, Body: csr}, &got)
+	err = w.clientOf(t, id).Do(t.Context(), client.Request{Method: http.MethodPost, Path: join.PathRenew, Query: query, Body: csr}, &got)
 	return got, err
+}
+
+func TestRenewAdmin(t *testing.T) {
+	w := newWorld(t)
+	csr, _, err := pki.NewRequest()
+	testkit.Must(t, err)
+	for group, allowed := range map[string]bool{auth.AdminGroup: true, auth.NodesGroup: false, "developers": false} {
+		id := w.issue(t, pki.Subject{User: "ann", Groups: []string{group}}, time.Now())
+		id.CertPEM, err = join.RenewAdmin(t.Context(), w.clientOf(t, id), csr)
+		if (err == nil) != allowed {
+			t.Fatalf("%s: %v", group, err)
+		}
+		if want := "CN=ann,O=" + group; allowed && parse(t, id).Subject.String() != want {
+			t.Errorf("got %s, want %s", parse(t, id).Subject, want)
+		}
+	}
 }
 
 func TestRenewForAnotherAddress(t *testing.T) {
