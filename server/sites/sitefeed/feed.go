@@ -42,6 +42,7 @@ type Feed struct {
 	log       *slog.Logger
 	current   atomic.Pointer[state]
 	refresh   chan chan struct{} // asks Run for an update, after which Run closes the channel
+	streams   atomic.Int64
 
 	// Only Run uses these.
 	sources []Source
@@ -57,7 +58,7 @@ func New(store *fsm.Store, linearize func(context.Context) error, sources []Sour
 	return f
 }
 
-// Run keeps the feed current until ctx ends. It takes at most half a processor.
+// Run keeps the feed current while it has streams, until ctx ends. It takes at most half a processor.
 func (f *Feed) Run(ctx context.Context) {
 	var asked chan struct{}
 	for ctx.Err() == nil {
@@ -80,6 +81,10 @@ func (f *Feed) wait(ctx context.Context, revision uint64) (asked chan struct{}) 
 	go func() {
 		defer close(changed)
 		_ = f.store.WaitChange(ctx, revision, slices.Collect(maps.Keys(f.stamps))...) // Run checks its context
+		// Without a stream no change matters, because a new stream asks for an update.
+		if f.streams.Load() == 0 {
+			<-ctx.Done()
+		}
 	}()
 	select {
 	case asked = <-f.refresh:
@@ -112,7 +117,7 @@ func (f *Feed) update(v fsm.View) bool {
 	keys, ingresses := make(selection, len(f.current.Load().objects.entries)), false
 	for i, s := range f.sources {
 		if changed(s.Resources...) || f.stamps == nil {
-			f.keys[i] = selection{}
+			f.keys[i] = make(selection, len(f.keys[i]))
 			s.Select(v, f.keys[i].add)
 		}
 		for k, use := range f.keys[i] {

@@ -20,6 +20,8 @@ const (
 
 // Serve streams the feed to a node that the caller has authenticated.
 func (f *Feed) Serve(w http.ResponseWriter, r *http.Request, node string) {
+	f.streams.Add(1)
+	defer f.streams.Add(-1)
 	if err := f.catchUp(r.Context()); err != nil {
 		http.Error(w, "this server's state may be stale: "+err.Error(), http.StatusServiceUnavailable)
 		return
