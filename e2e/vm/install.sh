@@ -3,7 +3,7 @@
 
 : "${work:?}" "${here:?}" "${dist_holt:?}" # from run.sh
 
-default_steps() { echo archive kubectl repeat sockets broken_upgrade upgrade reset deb rpm go_install reset join; }
+default_steps() { echo archive kubectl repeat sockets site_process broken_upgrade upgrade reset deb rpm go_install reset join; }
 
 # The files wait in /srv, as after a download.
 step_install() {
@@ -80,6 +80,18 @@ step_sockets() {
 	wait "$restart"
 	still_connected
 	echo "     $answered requests during the restart, none lost" >&3
+}
+
+# The sites' process is confined under systemd and cgroup v2 too, and a request waits for its successor.
+step_site_process() {
+	local group=/sys/fs/cgroup/holt/pods-sites pid
+	pid=$(on 1 "cat $group/cgroup.procs")
+	prints 'Uid:.65521.*CapEff:.0+.*NoNewPrivs:.1.Seccomp:.2' on 1 "cat /proc/$pid/status"
+	prints '^$' on 1 "ls -A /proc/$pid/root/"
+	prints '^[0-9]+$' on 1 "cat $group/memory.max"
+	on 1 "kill -KILL $pid"
+	ask_site
+	prints '^[0-9]+$' on 1 "grep -vx $pid $group/cgroup.procs"
 }
 
 upgrade_to() { "$dist_holt" upgrade --kubeconfig "$KUBECONFIG" --to "$@"; }
