@@ -25,6 +25,8 @@ const (
 	patience = 10 * time.Second
 	// giveUp is how long the servers may fail to answer.
 	giveUp = 2 * time.Minute
+	// maxPods is how many waiting pods are named.
+	maxPods = 3
 )
 
 // Options are the arguments of holt rotate.
@@ -148,11 +150,19 @@ func (r *run) await(ctx context.Context, phase rotation.Phase, advance bool) (ro
 	}
 }
 
+// describe names only a few pods, because all pods wait for the same thing.
 func describe(s rotation.Status) (text string) {
+	more, pods := s.Waiting, 0
 	for _, w := range s.Waits {
+		if strings.HasPrefix(w.For, "pod/") {
+			if pods++; pods > maxPods {
+				continue
+			}
+		}
 		text += fmt.Sprintf("  waiting for %s: %s\n", w.For, w.Why)
+		more--
 	}
-	if more := s.Waiting - len(s.Waits); more > 0 {
+	if more > 0 {
 		text += fmt.Sprintf("  and for %d more\n", more)
 	}
 	return text
