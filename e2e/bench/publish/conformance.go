@@ -91,7 +91,11 @@ func conformanceBlocks(newestFirst []figures.Result) (map[string]string, error) 
 		all = score{all.tests + s.tests, all.passed + s.passed, all.failed + s.failed}
 	}
 	page := markdown([]string{"area", "tests", "passed", "failed", "not run"}, append(rows, all.row("**all**")))
-	page += "\nThe totals come from " + origin(runs) + ". Each test counts with its newest outcome. Newest run first:\n\n"
+	page += "\nThe totals come from " + origin(runs)
+	if len(runs) > 1 {
+		page += ". Each test counts with its newest outcome. Newest run first"
+	}
+	page += ":\n\n"
 	for _, r := range runs {
 		page += "- " + conditions(r)
 	}
