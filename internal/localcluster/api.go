@@ -104,6 +104,7 @@ func (c *restAPI) get(ctx context.Context, server netip.Addr, path string, into 
 		return err
 	}
 	req.Header.Set("Accept", "application/json")
+	defer c.http.CloseIdleConnections() // net/http goes on with a handshake after the end of its request
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
@@ -151,6 +152,18 @@ func TestPauseFreezesTheWholeHost(t *testing.T) {
 	if alive(pod) {
 		t.Error("the pod of a host that was killed while paused is there")
 	}
+}
+
+func TestAskingASilentServerLeavesNoConnection(t *testing.T) {
+	s := up(t, options())
+	pid, before := host(t, s, "server-1").PID, goleak.IgnoreCurrent()
+	testkit.Must(t, unix.Kill(pid, unix.SIGSTOP))
+	defer func() { testkit.Must(t, unix.Kill(pid, unix.SIGCONT)) }()
+	testkit.Must(t, unix.Waitid(unix.P_PID, pid, nil, unix.WSTOPPED, nil))
+	if host(t, s, "server-1").Leader {
+		t.Error("a silent server leads")
+	}
+	goleak.VerifyNone(t, before)
 }
 
 // isFrozen asks the kernel where the process waits: in the freezer of version 1 or of version 2.
