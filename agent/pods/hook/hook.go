@@ -55,6 +55,7 @@ func request(ctx context.Context, spec *corev1.HTTPGetAction, at probe.Target) e
 
 func do(r *http.Request) error {
 	client := &http.Client{Transport: probe.Transport(), CheckRedirect: probe.SameHost}
+	defer client.CloseIdleConnections()
 	response, err := client.Do(r)
 	if err != nil {
 		return err

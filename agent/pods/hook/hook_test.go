@@ -3,9 +3,11 @@ package hook_test
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/hook"
 	"github.com/holt-project/holt/agent/pods/probe"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 type fakeExec struct {
@@ -90,4 +93,24 @@ func TestSleep(t *testing.T) {
 			t.Errorf("cut off: %v", err)
 		}
 	})
+}
+
+func TestAnUnansweredHandshakeEndsWithTheHook(t *testing.T) {
+	silent, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	testkit.Must(t, err)
+	defer silent.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	get := &corev1.HTTPGetAction{Scheme: corev1.URISchemeHTTPS, Port: intstr.FromInt(silent.Addr().(*net.TCPAddr).Port)}
+	go func() {
+		_ = hook.Run(ctx, &corev1.LifecycleHandler{HTTPGet: get}, probe.Target{PodIP: "127.0.0.1", Container: &corev1.Container{}})
+	}()
+	conn, err := silent.Accept()
+	testkit.Must(t, err)
+	defer conn.Close()
+	cancel()
+	testkit.Must(t, conn.SetReadDeadline(time.Now().Add(20*time.Second)))
+	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the connection stays open")
+	}
 }

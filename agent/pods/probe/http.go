@@ -84,7 +84,8 @@ func NewRequest(ctx context.Context, spec *corev1.HTTPGetAction, at Target, purp
 	return request, nil
 }
 
-// Transport is for one request to a pod: no proxy, no compression, no verification, no connection kept.
+// Transport is for one request to a pod: no proxy, no compression, no verification, no connection kept. A handshake
+// outlasts its request, until CloseIdleConnections.
 func Transport() *http.Transport {
 	return &http.Transport{
 		TLSClientConfig:    &tls.Config{InsecureSkipVerify: true},
