@@ -37,8 +37,9 @@ func Through(agent Target, namespace, pod string) *http.Transport {
 			}
 			return DialPod(ctx, agent, namespace, pod, port)
 		},
-		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
-		DisableKeepAlives: true,
+		TLSClientConfig:     &tls.Config{InsecureSkipVerify: true},
+		TLSHandshakeTimeout: answerTimeout,
+		DisableKeepAlives:   true,
 	}
 }
 
