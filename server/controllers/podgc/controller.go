@@ -127,7 +127,8 @@ func outOfService(n *corev1.Node) bool {
 	})
 }
 
-// trim deletes the oldest pods that have ended beyond threshold; evicted ones go first.
+// trim deletes the ended pods beyond threshold from the namespaces that have the most, so that one namespace does not push
+// out the pods of the others. Evicted pods go first, and then the oldest.
 func trim(v fsm.View, p *controllers.Plan, threshold int) {
 	if threshold <= 0 {
 		return
@@ -147,6 +148,12 @@ func trim(v fsm.View, p *controllers.Plan, threshold int) {
 		}
 		return a.CreationTimestamp.Compare(b.CreationTimestamp.Time)
 	})
+	rank, counts := make(map[*corev1.Pod]int, len(ended)), map[string]int{}
+	for _, pod := range slices.Backward(ended) {
+		counts[pod.Namespace]++
+		rank[pod] = counts[pod.Namespace]
+	}
+	slices.SortStableFunc(ended, func(a, b *corev1.Pod) int { return rank[b] - rank[a] })
 	for _, pod := range ended[:len(ended)-threshold] {
 		p.ForceDelete(pods, pod)
 	}

@@ -2,7 +2,9 @@ package podgc_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -127,4 +129,26 @@ func TestKeepsTheYoungestThatEnded(t *testing.T) {
 			t.Errorf("pod %s is there: %t", name, there)
 		}
 	}
+}
+
+func TestOneNamespaceDoesNotPushOutTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := ct.New(t)
+		c.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "busy"}})
+		for _, key := range strings.Fields("default/a busy/b busy/c busy/d busy/e") {
+			pod := ct.Pod("", nil)
+			pod.Namespace, pod.Name, _ = strings.Cut(key, "/")
+			pod.CreationTimestamp, pod.Status.Phase = metav1.Now(), corev1.PodSucceeded
+			c.Put(pod)
+			time.Sleep(time.Second)
+		}
+		c.Settle(nil, c.Loop(podgc.New(3)))
+		var left []string
+		for o := range c.Store.View().List("pods", "") {
+			left = append(left, o.Name)
+		}
+		if got := strings.Join(left, " "); got != "d e a" {
+			t.Errorf("the pods %s are left", got)
+		}
+	})
 }
