@@ -215,6 +215,12 @@ func TestANamespaceHarmsOnlyItself(t *testing.T) {
 			yamlList(60, `name: A, value: "$(A)$(A)"`)+"}]}")))
 	node.awaitOutput(t, "volumes exceed 64 MiB", "describe", "-n", "swelling", "pod/files")
 	node.awaitOutput(t, "arguments exceed 8 MiB", "describe", "-n", "swelling", "pod/env")
+
+	// The node rejects each of these pods.
+	u.enter("rejected")
+	testkit.Must(t, u.create("rejected", "apps/replicasets", "metadata: {name: r}, spec: {replicas: 120, selector: {matchLabels: {a: b}}, "+
+		"template: {metadata: {labels: {a: b}}, spec: {nodeName: "+node.host.Name+", "+nowhere+"}}}"))
+	node.awaitOutput(t, "created one at a time", "events", "-n", "rejected", "--types=Warning", "--for=replicaset/r")
 	bystander("all")
 
 	// A lowered limit stands for policies that an older release has stored.

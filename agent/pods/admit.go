@@ -9,6 +9,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/fit"
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/status"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // admit decides on a new pod before anything of it is made. It marks the pod as admitted, or begins its termination, or
@@ -19,7 +20,7 @@ func (w *worker) admit(ctx context.Context, pod *corev1.Pod) error {
 		return err
 	}
 	if r := d.rejection; r != nil {
-		w.state.rec.Facts.Failure = &status.Failure{Reason: r.Reason, Message: "Pod was rejected: " + r.Message}
+		w.state.rec.Facts.Failure = &status.Failure{Reason: r.Reason, Message: podrules.RejectedPrefix + ": " + r.Message}
 		w.state.event("", corev1.EventTypeWarning, r.Reason, r.Message)
 		return w.terminator.begin(pod, false, "it was rejected: "+r.Reason)
 	}

@@ -2,6 +2,7 @@ package podrules
 
 import (
 	"iter"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -35,6 +36,14 @@ func IsTerminal(phase corev1.PodPhase) bool {
 
 // HasEnded reports whether the pod's phase is terminal. Such a pod holds no resources, ports or addresses.
 func HasEnded(pod *corev1.Pod) bool { return IsTerminal(pod.Status.Phase) }
+
+// RejectedPrefix begins the message of a pod that its node has not admitted, as with the kubelet.
+const RejectedPrefix = "Pod was rejected"
+
+// WasRejected reports whether the pod has failed at its node's admission.
+func WasRejected(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodFailed && strings.HasPrefix(pod.Status.Message, RejectedPrefix)
+}
 
 // NodeReadyCondition returns a pointer to the node's Ready condition, or nil.
 func NodeReadyCondition(node *corev1.Node) *corev1.NodeCondition {

@@ -47,8 +47,8 @@ type replicas struct {
 	stored fsm.Value
 	rs     *appsv1.ReplicaSet // the stored object, as a ReplicaSet
 	ref    metav1.OwnerReference
-	// The pods that count as replicas, and the pods that are being deleted.
-	active, terminating []*corev1.Pod
+	// The pods that count as replicas, the pods that are being deleted, and the pods that nodes have rejected.
+	active, terminating, rejected []*corev1.Pod
 }
 
 func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
@@ -73,9 +73,12 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 			r.active = append(r.active, pod)
 		case !podrules.HasEnded(pod):
 			r.terminating = append(r.terminating, pod)
+		case podrules.WasRejected(pod) && pod.DeletionTimestamp == nil:
+			r.rejected = append(r.rejected, pod)
 		}
 	}
 	if rs.DeletionTimestamp == nil {
+		r.dropRejected()
 		r.scale()
 	}
 	r.writeStatus()
@@ -86,7 +89,7 @@ func (r *replicas) scale() {
 	diff := len(r.active) - int(*r.rs.Spec.Replicas)
 	switch {
 	case diff < 0:
-		for _, name := range r.freeNames(min(-diff, burst)) {
+		for _, name := range r.freeNames(min(-diff, r.allowance(), max(0, burst-r.undecided()))) {
 			r.plan.Create("pods", podutil.FromTemplate(&r.rs.Spec.Template, r.ref, r.rs.Namespace, name))
 			r.plan.Report(r.resource, r.stored, corev1.EventTypeNormal, "SuccessfulCreate", "Created pod: "+name)
 		}

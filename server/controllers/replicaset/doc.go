@@ -1,8 +1,8 @@
 // Package replicaset keeps the requested number of pods for ReplicaSets and ReplicationControllers.
 //
 // A plan claims the pods, creates missing pods, deletes surplus pods in Kubernetes' order, and writes the status.
-// Terminating pods do not count, so their replacements start at once. A ReplicationController is planned as an
-// equivalent ReplicaSet.
+// Terminating pods do not count, so their replacements start at once. Pods that nodes reject again and again are
+// replaced slowly. A ReplicationController is planned as an equivalent ReplicaSet.
 //
 // The controllers hold no state.
 package replicaset

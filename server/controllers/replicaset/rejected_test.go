@@ -1,0 +1,75 @@
+package replicaset_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/replicaset"
+)
+
+// rejectAll fails all new pods as a node does, and returns their number.
+func rejectAll(c *ct.Cluster) (count int) {
+	for _, pod := range ct.List[*corev1.Pod](c) {
+		if pod.Status.Phase == corev1.PodPending {
+			count++
+			ct.EditStatus(c, pod.Name, func(pod *corev1.Pod) {
+				pod.Status.Phase, pod.Status.Reason, pod.Status.Message = corev1.PodFailed, "OutOfcpu", podrules.RejectedPrefix+": no room"
+			})
+		}
+	}
+	return count
+}
+
+func TestRejectedPodsAreReplacedSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := ct.New(t)
+		c.Create(set("web", 50))
+		rs, rejected := c.Loop(replicaset.New()), 0
+		for range 100 {
+			c.Settle(nil, rs)
+			rejected += rejectAll(c)
+			time.Sleep(time.Second)
+		}
+		if kept := len(ct.List[*corev1.Pod](c)); rejected < 55 || rejected > 60 || kept > 21 {
+			t.Fatalf("%d pods were rejected in 100 s, and %d are kept", rejected, kept)
+		}
+		if !slices.ContainsFunc(ct.List[*corev1.Event](c), func(e *corev1.Event) bool { return strings.Contains(e.Message, "OutOfcpu") }) {
+			t.Error("no Event names the reason")
+		}
+		time.Sleep(10 * time.Second)
+		if c.Settle(c.Kubelet("n1"), rs); len(active(c)) != 50 {
+			t.Errorf("%d pods after a node has taken one", len(active(c)))
+		}
+	})
+}
+
+func TestAFewRejectionsDelayNothing(t *testing.T) {
+	c := ct.New(t)
+	c.Create(set("web", 5))
+	rs := c.Loop(replicaset.New())
+	for range 3 {
+		if c.Settle(nil, rs); rejectAll(c) != 5 {
+			t.Fatal("a replacement waits")
+		}
+	}
+}
+
+func TestANodeGetsOneBurstAtATime(t *testing.T) {
+	c, pinned := ct.New(t), set("web", 600)
+	pinned.Spec.Template.Spec.NodeName = "n1"
+	c.Create(pinned)
+	rs := c.Loop(replicaset.New())
+	if c.Settle(nil, rs); len(active(c)) != 500 {
+		t.Errorf("%d pods wait for the node", len(active(c)))
+	}
+	if c.Settle(c.Kubelet(""), rs); len(active(c)) != 600 {
+		t.Errorf("%d pods run", len(active(c)))
+	}
+}
