@@ -68,6 +68,18 @@ func (k *Kubelet) stop(pod *corev1.Pod, ended bool) {
 	}
 }
 
+// RejectPending fails all pending pods as a node's admission does, and returns their number.
+func (c *Cluster) RejectPending() (count int) {
+	for _, pod := range List[*corev1.Pod](c) {
+		if pod.Status.Phase == corev1.PodPending {
+			count++
+			pod.Status.Phase, pod.Status.Reason, pod.Status.Message = corev1.PodFailed, "OutOfcpu", podrules.RejectedPrefix+": no room"
+			c.write(controllers.UpdateStatus, pod, false)
+		}
+	}
+	return count
+}
+
 // SetReady sets the pod's Ready condition.
 func SetReady(pod *corev1.Pod, ready bool, now time.Time) {
 	status := corev1.ConditionFalse

@@ -9,23 +9,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/podrules"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/replicaset"
 )
-
-// rejectAll fails all new pods as a node does, and returns their number.
-func rejectAll(c *ct.Cluster) (count int) {
-	for _, pod := range ct.List[*corev1.Pod](c) {
-		if pod.Status.Phase == corev1.PodPending {
-			count++
-			ct.EditStatus(c, pod.Name, func(pod *corev1.Pod) {
-				pod.Status.Phase, pod.Status.Reason, pod.Status.Message = corev1.PodFailed, "OutOfcpu", podrules.RejectedPrefix+": no room"
-			})
-		}
-	}
-	return count
-}
 
 func TestRejectedPodsAreReplacedSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -34,7 +20,7 @@ func TestRejectedPodsAreReplacedSlowly(t *testing.T) {
 		rs, rejected := c.Loop(replicaset.New()), 0
 		for range 100 {
 			c.Settle(nil, rs)
-			rejected += rejectAll(c)
+			rejected += c.RejectPending()
 			time.Sleep(time.Second)
 		}
 		if kept := len(ct.List[*corev1.Pod](c)); rejected < 55 || rejected > 60 || kept > 21 {
@@ -55,7 +41,7 @@ func TestAFewRejectionsDelayNothing(t *testing.T) {
 	c.Create(set("web", 5))
 	rs := c.Loop(replicaset.New())
 	for range 3 {
-		if c.Settle(nil, rs); rejectAll(c) != 5 {
+		if c.Settle(nil, rs); c.RejectPending() != 5 {
 			t.Fatal("a replacement waits")
 		}
 	}

@@ -1,6 +1,8 @@
 package statefulset
 
 import (
+	"slices"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
@@ -10,8 +12,9 @@ import (
 
 // step plans the next step towards the specification. With OrderedReady, it stops at the first pod that must be waited for.
 func (s *set) step() {
+	due := s.dueRejected()
 	for _, pod := range s.replicas {
-		if wait := s.keep(pod); wait && s.ordered() {
+		if wait := podrules.WasRejected(pod) && !slices.Contains(due, pod) || s.keep(pod); wait && s.ordered() {
 			return
 		}
 	}
