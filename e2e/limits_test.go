@@ -165,7 +165,8 @@ func (u tenant) reach(c limitCase, full bool) {
 }
 
 // TestANamespaceHarmsOnlyItself lowers most limits, to be quick. It goes to the default of each limit that matches the
-// regular expression $HOLT_FULL_LIMITS, and starts a bystander after each of these. With -v it prints their times.
+// regular expression $HOLT_FULL_LIMITS, and starts a bystander after each of these. "pinned" adds 3,000 pods for one node.
+// With -v it prints their times.
 func TestANamespaceHarmsOnlyItself(t *testing.T) {
 	sideBySide(t, medium)
 	full, err := regexp.Compile(cmp.Or(os.Getenv("HOLT_FULL_LIMITS"), "^$"))
@@ -221,6 +222,13 @@ func TestANamespaceHarmsOnlyItself(t *testing.T) {
 	testkit.Must(t, u.create("rejected", "apps/replicasets", "metadata: {name: r}, spec: {replicas: 120, selector: {matchLabels: {a: b}}, "+
 		"template: {metadata: {labels: {a: b}}, spec: {nodeName: "+node.host.Name+", "+nowhere+"}}}"))
 	node.awaitOutput(t, "created one at a time", "events", "-n", "rejected", "--types=Warning", "--for=replicaset/r")
+	if full.MatchString("pinned") { // each of these pods would fit alone
+		u.enter("pinned")
+		testkit.Must(t, u.create("pinned", "apps/statefulsets", "metadata: {name: s}, spec: {replicas: 3000, podManagementPolicy: Parallel, "+
+			"selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {nodeName: "+node.host.Name+", containers: [{"+
+			tenantContainer+", ports: [{containerPort: 1, hostPort: 7777}]}]}}}"))
+		node.awaitOutput(t, "Failed", "get", "-n", "pinned", "pod/s-2999", "-o", "jsonpath={.status.phase}")
+	}
 	bystander("all")
 
 	// A lowered limit stands for policies that an older release has stored.

@@ -19,14 +19,20 @@ import (
 // the same room or port.
 type admitter struct {
 	allocatable corev1.ResourceList
-	// desired comes from one watch. If it has a new pod, it also has every change of other pods that the scheduler saw.
-	desired func() map[types.UID]*corev1.Pod
 	// nodeAdmits is Parts.Admit.
 	nodeAdmits func(*corev1.Pod) (reason, message string)
 
 	mu      sync.Mutex
+	desired desiredPods              // guarded by mu
 	decided map[types.UID]decidedPod // guarded by mu
 	waiting map[types.UID]func()     // wakes the pod's worker; guarded by mu
+}
+
+// desiredPods is one state of one watch. If it has a new pod, it also has every change of other pods that the scheduler saw.
+type desiredPods struct {
+	byUID map[types.UID]*corev1.Pod
+	// The wanted pods: those that have run, and the others in the order of admission.
+	run, queue []*corev1.Pod
 }
 
 // decidedPod is a pod that was admitted, or that has begun to end.
@@ -59,11 +65,11 @@ func (a *admitter) decide(pod *corev1.Pod, node *corev1.Node, wake func()) decis
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !hasRun(pod) {
-		staying, withQueue, leaving := a.others(pod)
+		staying, leaving := a.others(pod)
 		if r := a.check(pod, node, staying); r != nil {
 			return decision{rejection: r}
 		}
-		if busy := fit.Ports(pod, leaving) != nil; busy || a.check(pod, node, withQueue) != nil {
+		if busy := fit.Ports(pod, leaving) != nil; busy || a.check(pod, node, a.withQueue(pod, node, staying)) != nil {
 			a.waiting[pod.UID] = wake
 			return decision{portsBusy: busy}
 		}
@@ -78,30 +84,43 @@ func (a *admitter) decide(pod *corev1.Pod, node *corev1.Node, wake func()) decis
 	return decision{admitted: true}
 }
 
-// others groups the node's other pods. staying are the admitted pods that go on running. withQueue adds the undecided pods
-// ahead of this pod. leaving pods are ending, and may still hold their ports. a.mu is held.
-func (a *admitter) others(pod *corev1.Pod) (staying, withQueue podSet, leaving []*corev1.Pod) {
-	desired := a.desired()
-	wanted := func(p *corev1.Pod) bool { return p != nil && p.DeletionTimestamp == nil && !podrules.HasEnded(p) }
-	for uid, other := range desired {
-		d, decided := a.decided[uid]
-		switch {
-		case uid == pod.UID || !wanted(other) || decided && d.stage != syncing:
-		case d.admitted || hasRun(other):
-			requests := d.allocated.LeastRequests(other)
-			staying.add(other, requests)
-			withQueue.add(other, requests)
-		case admissionOrder(other, pod) < 0:
-			withQueue.add(other, podrules.Requests(other))
+func wanted(pod *corev1.Pod) bool {
+	return pod != nil && pod.DeletionTimestamp == nil && !podrules.HasEnded(pod)
+}
+
+// others groups the node's other admitted pods. staying pods go on running. leaving pods are ending, and may still hold their
+// ports. a.mu is held.
+func (a *admitter) others(pod *corev1.Pod) (staying podSet, leaving []*corev1.Pod) {
+	for _, other := range a.desired.run {
+		if d, decided := a.decided[other.UID]; !decided && other.UID != pod.UID {
+			staying.add(other, d.allocated.LeastRequests(other))
 		}
 	}
 	for uid, d := range a.decided {
-		ending := d.stage == terminating || d.stage == syncing && !wanted(desired[uid])
-		if other := cmp.Or(desired[uid], d.pod); d.admitted && ending && other != nil {
-			leaving = append(leaving, other)
+		if !d.admitted || uid == pod.UID {
+			continue
+		}
+		if other := a.desired.byUID[uid]; d.stage == syncing && wanted(other) {
+			staying.add(other, d.allocated.LeastRequests(other))
+		} else if last := cmp.Or(other, d.pod); d.stage != terminated && last != nil {
+			leaving = append(leaving, last)
 		}
 	}
-	return staying, withQueue, leaving
+	return staying, leaving
+}
+
+// withQueue adds the undecided pods ahead of this pod, until the node is full. a.mu is held.
+func (a *admitter) withQueue(pod *corev1.Pod, node *corev1.Node, set podSet) podSet {
+	most, limited := a.allocatableOf(node)[corev1.ResourcePods]
+	for _, other := range a.desired.queue {
+		if admissionOrder(other, pod) >= 0 || limited && int64(len(set.pods)) >= most.Value() {
+			break
+		}
+		if _, decided := a.decided[other.UID]; !decided {
+			set.add(other, podrules.Requests(other))
+		}
+	}
+	return set
 }
 
 // admissionOrder puts static pods first, then scheduled pods, then pods whose nodeName was set by hand. Within each group the
@@ -158,10 +177,22 @@ func (a *admitter) update(uid types.UID, rec *podRecord) {
 	a.wakeWaiting()
 }
 
-// podsChanged keeps the latest object of each decided pod, and lets waiting pods ask again.
+// podsChanged takes the desired pods before any worker does, and lets waiting pods ask again. Nobody changes the map later.
 func (a *admitter) podsChanged(desired map[types.UID]*corev1.Pod) {
+	next := desiredPods{byUID: desired}
+	for _, pod := range desired {
+		switch {
+		case !wanted(pod):
+		case hasRun(pod):
+			next.run = append(next.run, pod)
+		default:
+			next.queue = append(next.queue, pod)
+		}
+	}
+	slices.SortFunc(next.queue, admissionOrder)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.desired = next
 	for uid, d := range a.decided {
 		d.pod = cmp.Or(desired[uid], d.pod)
 		a.decided[uid] = d

@@ -60,7 +60,7 @@ func New(cfg Config, parts Parts, log *slog.Logger) *Manager {
 		kick: make(chan struct{}, 1), workers: map[types.UID]*worker{}, allocations: newAllocations(cfg.Allocatable),
 		oomFloor: lowestOOMScore(), capabilities: ownCapabilities(), sysctls: cfg.Sysctls, appArmor: oci.NodeAppArmor(),
 		pages: hugepageSizes(), users: ranges{pods: map[uint32]types.UID{}}}
-	m.admitter = &admitter{allocatable: cfg.Allocatable, desired: m.desired, nodeAdmits: parts.Admit,
+	m.admitter = &admitter{allocatable: cfg.Allocatable, nodeAdmits: parts.Admit,
 		decided: map[types.UID]decidedPod{}, waiting: map[types.UID]func(){}}
 	m.cgroups = &nodeCgroups{cfg: &m.cfg, log: log, written: map[cgroupSetting]uint64{}, failing: map[cgroupSetting]bool{}}
 	return m
@@ -180,19 +180,22 @@ func (m *Manager) reconcile(ctx context.Context, group *sync.WaitGroup) {
 	desired := m.desired()
 	m.cgroups.apply(desired)
 	m.admitter.podsChanged(desired)
+	var fresh []*corev1.Pod
 	m.mu.Lock()
 	for uid, pod := range desired {
-		if m.workers[uid] == nil && !podrules.HasEnded(pod) {
+		if m.workers[uid] != nil {
+			continue
+		}
+		if fresh = append(fresh, pod); !podrules.HasEnded(pod) {
 			m.allocations.set(pod) // before a resize that came with the new pod can take its room
 		}
 	}
 	for uid, w := range m.workers {
 		w.update(desired[uid])
-		delete(desired, uid)
 	}
 	m.mu.Unlock()
-	for uid, pod := range desired {
-		m.start(ctx, group, uid, pod)
+	for _, pod := range fresh {
+		m.start(ctx, group, pod.UID, pod)
 	}
 }
 
