@@ -87,7 +87,7 @@ step_site_process() {
 	local group=/sys/fs/cgroup/holt/pods-sites pid
 	pid=$(on 1 "cat $group/cgroup.procs")
 	prints 'Uid:.65521.*CapEff:.0+.*NoNewPrivs:.1.Seccomp:.2' on 1 "cat /proc/$pid/status"
-	prints '^$' on 1 "ls -A /proc/$pid/root/"
+	prints '^$' on 1 "ls -AH /proc/$pid/root"
 	prints '^[0-9]+$' on 1 "cat $group/memory.max"
 	on 1 "kill -KILL $pid"
 	ask_site
