@@ -121,7 +121,7 @@ func TestAdmissionWaitsForThePortOfAPredecessor(t *testing.T) {
 	old.Spec.Containers[0].Args = []string{"stubborn"}
 	n.api.create(old)
 	n.waitReady("old")
-	n.await("old to ignore SIGTERM", func() bool { return strings.Contains(n.log("old", "main"), "ready") })
+	n.waitHandler("old")
 	n.api.remove("old")
 	n.api.create(demanding("port", "1", 8080))
 	n.api.create(demanding("room", "1", 0))

@@ -92,7 +92,7 @@ func TestEachKillNamesItsCause(t *testing.T) {
 	}
 	for name, c := range cases {
 		n.waitReady(name)
-		n.await("the handler of SIGTERM", func() bool { return n.log(name, "main") != "" })
+		n.waitHandler(name)
 		n.api.change(name, c.change)
 	}
 	for name, c := range cases {

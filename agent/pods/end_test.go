@@ -28,7 +28,7 @@ func TestTheNodeEndsAPod(t *testing.T) {
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	n.api.create(pod)
 	n.waitReady("victim")
-	n.await("the handler of SIGTERM", func() bool { return n.log("victim", "main") == "ready\n" })
+	n.waitHandler("victim")
 	over := n.End(pod.UID, status.Failure{Reason: "Evicted", Message: "no room", Disrupted: true}, time.Second)
 	<-over
 	got := n.api.get("victim")
@@ -59,7 +59,7 @@ func TestTheEndOfAPodOutlivesTheAgent(t *testing.T) {
 	pod := newPod("victim", container("main", "stubborn"))
 	n.api.create(pod)
 	n.waitReady("victim")
-	n.await("the handler of SIGTERM", func() bool { return n.log("victim", "main") == "ready\n" })
+	n.waitHandler("victim")
 	n.End(pod.UID, status.Failure{Reason: "Terminated", Message: "bye"}, 2*time.Second)
 	n.await("the signal", func() bool { return n.log("victim", "main") == "ready\nignored\n" })
 	n.stop()

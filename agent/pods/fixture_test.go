@@ -196,6 +196,16 @@ func (n *node) waitReady(name string) *corev1.Pod {
 	return n.waitPod(name, "ready", func(p *corev1.Pod) bool { return condition(p, corev1.PodReady) == corev1.ConditionTrue })
 }
 
+// waitHandler waits until the container "main" handles SIGTERM. A pod is ready earlier, and a signal in between ends a
+// Go program with exit code 2.
+func (n *node) waitHandler(name string) {
+	n.Helper()
+	n.await(name+" to handle SIGTERM", func() bool {
+		_, _, err := n.ContainerLog("default", name, "main", false)
+		return err == nil && n.log(name, "main") == "ready\n"
+	})
+}
+
 func (n *node) waitGone(name string) {
 	n.Helper()
 	n.await(name+" to be gone", func() bool { return n.api.get(name) == nil })

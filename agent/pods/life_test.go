@@ -78,7 +78,7 @@ func TestDeletionIsGraceful(t *testing.T) {
 	n := newNode(t)
 	n.api.create(newPod("polite", container("main", "sleep")))
 	n.waitReady("polite")
-	n.await("the handler of SIGTERM", func() bool { return n.log("polite", "main") == "ready\n" })
+	n.waitHandler("polite")
 	n.api.delete("polite", 30)
 	n.waitGone("polite")
 	n.api.mu.Lock()
@@ -96,7 +96,7 @@ func TestAStaticPodThatComesBackRunsAgain(t *testing.T) {
 	pod := asStatic(newPod("back", container("main", "stubborn")))
 	n.api.create(pod)
 	n.waitReady("back")
-	n.await("the handler of SIGTERM", func() bool { return n.log("back", "main") == "ready\n" })
+	n.waitHandler("back")
 	first := n.shim(pod).Containers[0].PID
 	n.api.delete("back", 2)
 	n.await("the signal", func() bool { return n.log("back", "main") == "ready\nignored\n" })
@@ -116,6 +116,7 @@ func TestAStaticPodEndsWithoutAMirror(t *testing.T) {
 	n := newNode(t)
 	n.api.create(asStatic(newPod("old", container("main", "stubborn"))))
 	n.waitReady("old")
+	n.waitHandler("old")
 	n.api.mu.Lock()
 	n.api.noMirrors = true
 	n.api.mu.Unlock()
@@ -128,7 +129,7 @@ func TestWhoIgnoresTheSignalIsKilled(t *testing.T) {
 	n := newNode(t)
 	n.api.create(newPod("rude", container("main", "stubborn")))
 	n.waitReady("rude")
-	n.await("the handler of SIGTERM", func() bool { return n.log("rude", "main") == "ready\n" })
+	n.waitHandler("rude")
 	n.api.delete("rude", 1)
 	n.await("the signal", func() bool { return n.log("rude", "main") == "ready\nignored\n" })
 	n.waitGone("rude")
@@ -248,10 +249,7 @@ func TestWorkGoesOnWithoutTheAPI(t *testing.T) {
 	n.api.setDown(true)
 	pod := newPod("alone", container("main", "sleep"))
 	n.api.create(pod)
-	n.await("the container", func() bool {
-		_, _, err := n.ContainerLog("default", "alone", "main", false)
-		return err == nil && n.log("alone", "main") == "ready\n"
-	})
+	n.waitHandler("alone")
 	n.api.setDown(false)
 	n.waitReady("alone")
 
@@ -317,10 +315,7 @@ func TestAnEndGoesOnAfterARestartOfTheAgent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	n.api.create(newPod("ending", container("main", "stubborn")))
-	n.await("the handler of SIGTERM", func() bool {
-		_, _, err := n.ContainerLog("default", "ending", "main", false)
-		return err == nil && n.log("ending", "main") == "ready\n"
-	})
+	n.waitHandler("ending")
 	n.api.delete("ending", 2)
 	n.await("the signal", func() bool { return strings.HasPrefix(n.log("ending", "main"), "ready\nignored\n") })
 	n.stop()
@@ -366,6 +361,7 @@ func TestASidecarComesFirstAgain(t *testing.T) {
 		pod.Spec.InitContainers = []corev1.Container{sidecar}
 		n.api.create(pod)
 		n.waitReady(name)
+		n.waitHandler(name)
 		states[name] = n.shim(pod)
 	}
 	n.api.mu.Lock()

@@ -44,6 +44,14 @@ func touch(t *testing.T, path string) {
 	}
 }
 
+// remove removes a file.
+func remove(t *testing.T, path string) {
+	t.Helper()
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestProbesDecideWhatAContainerIs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
@@ -73,13 +81,10 @@ func TestProbesDecideWhatAContainerIs(t *testing.T) {
 	n.stop()
 	n.start()
 	n.waitReady("probed")
-	if err := os.Remove(filepath.Join(dir, "ready")); err != nil {
-		t.Fatal(err)
-	}
+	remove(t, filepath.Join(dir, "ready"))
 	n.waitPod("probed", "not ready", func(p *corev1.Pod) bool { return condition(p, corev1.PodReady) == corev1.ConditionFalse })
-	if err := os.Remove(filepath.Join(dir, "alive")); err != nil {
-		t.Fatal(err)
-	}
+	n.waitHandler("probed")
+	remove(t, filepath.Join(dir, "alive"))
 	got := n.waitPod("probed", "restarted", func(p *corev1.Pod) bool { return p.Status.ContainerStatuses[0].RestartCount == 1 })
 	if last := got.Status.ContainerStatuses[0].LastTerminationState.Terminated; last == nil || last.ExitCode != 0 || last.Reason != "Completed" {
 		t.Errorf("last state %+v", last)
@@ -93,11 +98,17 @@ func TestALivenessProbeHasAGraceOfItsOwn(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	main := container("main", "stubborn")
-	main.LivenessProbe = execProbe("exists", "/nothing")
+	main.LivenessProbe = execProbe("exists", "/v/alive")
 	zero := int64(0)
 	main.LivenessProbe.TerminationGracePeriodSeconds = &zero
 	pod := newPod("sick", main) // is not restarted
+	hour := int64(3600)
+	pod.Spec.TerminationGracePeriodSeconds = &hour
+	alive := filepath.Join(mountTempDir(t, pod), "alive")
+	touch(t, alive)
 	n.api.create(pod)
+	n.waitHandler("sick")
+	remove(t, alive)
 	got := n.waitPhase("sick", corev1.PodFailed)
 	if s := got.Status.ContainerStatuses[0]; s.State.Terminated == nil || s.State.Terminated.ExitCode != 137 || s.RestartCount != 0 {
 		t.Errorf("status %+v", s)
@@ -214,7 +225,7 @@ func TestAPreStopHookIsBoundedByTheGrace(t *testing.T) {
 	main.Lifecycle = &corev1.Lifecycle{PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: 3600}}}
 	n.api.create(newPod("slow", main))
 	n.waitReady("slow")
-	n.await("the handler of SIGTERM", func() bool { return n.log("slow", "main") == "ready\n" })
+	n.waitHandler("slow")
 	n.api.delete("slow", 1)
 	n.waitGone("slow")
 	n.api.mu.Lock()
@@ -324,11 +335,14 @@ func TestAnEndByAProbeGoesOnAfterARestartOfTheAgent(t *testing.T) {
 	second, hour := int64(1), int64(3600)
 	main.LivenessProbe.TerminationGracePeriodSeconds = &second
 	pod.Spec.RestartPolicy, pod.Spec.TerminationGracePeriodSeconds = corev1.RestartPolicyOnFailure, &hour
-	dir := mountTempDir(t, pod)
+	alive := filepath.Join(mountTempDir(t, pod), "alive")
+	touch(t, alive)
 	n.api.create(pod)
+	n.waitHandler("doomed")
+	remove(t, alive)
 	n.await("the end to begin", func() bool { return n.api.hasEvent("Killing") })
+	touch(t, alive)
 	n.stop()
-	touch(t, filepath.Join(dir, "alive"))
 	n.start()
 	n.waitPod("doomed", "restarted", func(p *corev1.Pod) bool {
 		s := p.Status.ContainerStatuses[0]
