@@ -1,11 +1,13 @@
 package pods_test
 
 import (
-	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -132,13 +134,11 @@ func TestAProbeThatHangsIsEnded(t *testing.T) {
 func TestAProbeOverHTTP(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	l, err := net.Listen("tcp", "127.0.0.1:0") // a port that is free
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := l.Addr().(*net.TCPAddr).Port
-	l.Close()
-	main := container("main", "serve", fmt.Sprintf("127.0.0.1:%d", port))
+	var probed atomic.Bool
+	web := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { probed.Store(true) }))
+	t.Cleanup(web.Close)
+	port := web.Listener.Addr().(*net.TCPAddr).Port
+	main := container("main", "sleep")
 	main.Ports = []corev1.ContainerPort{{Name: "web", ContainerPort: int32(port)}}
 	main.ReadinessProbe = &corev1.Probe{PeriodSeconds: 1, TimeoutSeconds: 10, ProbeHandler: corev1.ProbeHandler{
 		HTTPGet: &corev1.HTTPGetAction{Host: "127.0.0.1", Path: "/", Port: intstr.FromString("web")}}}
@@ -146,6 +146,9 @@ func TestAProbeOverHTTP(t *testing.T) {
 	pod.Spec.HostNetwork = true
 	n.api.create(pod)
 	n.waitReady("web")
+	if !probed.Load() {
+		t.Error("the pod is ready without a probe")
+	}
 }
 
 func TestHooksComeBeforeOthersAndTheEnd(t *testing.T) {

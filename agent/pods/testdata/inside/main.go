@@ -4,8 +4,6 @@ package main
 import (
 	"bufio"
 	"fmt"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -73,14 +71,6 @@ func main() {
 			fmt.Println("not there")
 			os.Exit(1)
 		}
-	case "serve": // ADDRESS: 200 for everything
-		l, err := net.Listen("tcp", os.Args[2])
-		if err != nil {
-			fmt.Println(err)
-			os.Exit(1)
-		}
-		fmt.Println("ready")
-		_ = http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {}))
 	case "write": // FILE TEXT
 		if err := os.WriteFile(os.Args[2], []byte(os.Args[3]), 0o644); err != nil {
 			fmt.Println(err)
