@@ -113,6 +113,10 @@ func unmountAll(dir string) error {
 	if err != nil {
 		return err
 	}
+	// A rejected pod has only its record. Reading the mount table takes time for each mount of every other pod.
+	if entries, err := os.ReadDir(real); err == nil && len(entries) == 1 && entries[0].Name() == recordName {
+		return nil
+	}
 	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(real))
 	if err != nil {
 		return err
