@@ -15,6 +15,8 @@ import (
 const (
 	offsetPort = 2 // of the destination, in TCP and UDP
 
+	syn, ack = 0x02, 0x10
+
 	is, isNot = expr.CmpOpEq, expr.CmpOpNeq
 )
 
@@ -36,12 +38,12 @@ func matchProtocol(op expr.CmpOp, protocol byte) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, compare(op, protocol)}
 }
 
-// matchNotSYN matches every TCP segment but the first of a connection.
-func matchNotSYN() []expr.Any {
-	const offsetFlags, syn, ack = 13, 0x02, 0x10
+// matchFlags compares the flags SYN and ACK of a TCP segment.
+func matchFlags(op expr.CmpOp, flags byte) []expr.Any {
+	const offsetFlags = 13
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetFlags, Len: 1},
-		bitwise([]byte{syn | ack}, []byte{0}), compare(isNot, syn),
+		bitwise([]byte{syn | ack}, []byte{0}), compare(op, flags),
 	}
 }
 
@@ -77,6 +79,9 @@ func matchSet(op expr.CmpOp, name string, like netip.Addr) []expr.Any {
 	if name != reservedSet {
 		exprs = append(exprs, &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: next},
 			&expr.Payload{DestRegister: next + 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetPort, Len: 2})
+	}
+	if name == heldSet { // the packet is an answer
+		exprs[0], exprs[2] = firewall.LoadSource(like, 1), &expr.Payload{DestRegister: next + 1, Base: expr.PayloadBaseTransportHeader, Len: 2}
 	}
 	if name == allowedSet {
 		// nft 1.0 cannot load a saved rule that has meta l4proto in an interval. So a packet with extension headers is not allowed.

@@ -32,6 +32,7 @@ type layout struct {
 	stacks        []stack
 	serviceRanges []netip.Prefix
 	listeners     map[int][2]netip.AddrPort // TCP and UDP by family; absent while there is no proxy
+	holdGroup     uint16                    // zero while no proxy reads held packets
 	// external adds the rules for exposed and reserved addresses. Until the first of these, no packet pays for them.
 	external bool
 }
@@ -101,6 +102,7 @@ func (l *layout) addRaw(rs *ruleset) {
 		out.add("no NAT to "+r.String(), matchTo(r), notrack)
 		out.add("no NAT from "+r.String(), firewall.MatchFamily(r.Addr()), firewall.MatchSource(is, r), notrack)
 	}
+	l.addHold(out)
 }
 
 // addInterception adds the rules that give packets to the proxy.
@@ -136,7 +138,7 @@ func (l *layout) interceptFamily(rs *ruleset, like netip.Addr) []rule {
 
 	var pre chain
 	// A SYN may find a socket in TIME_WAIT, and must still go to the listener.
-	pre.add("the proxy's connections", family, tcp, matchNotSYN(), matchTransparent(1), deliverLocally())
+	pre.add("the proxy's connections", family, tcp, matchFlags(isNot, syn), matchTransparent(1), deliverLocally())
 	for _, r := range l.serviceRanges {
 		if r.Addr().Is4() == like.Is4() {
 			pre.add("Services in "+r.String(), matchTo(r), service.goTo())

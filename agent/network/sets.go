@@ -15,6 +15,7 @@ const (
 	restrictedSet = "restricted" // destinations that only some sources may reach
 	allowedSet    = "allowed"    // a restricted destination and a range of sources
 	reservedSet   = "reserved"   // addresses that are never forwarded
+	heldSet       = "held"       // destinations whose handshakes wait for the proxy
 )
 
 // elementsPerMessage keeps a list of elements, up to 100 bytes each, below the 64 KiB of a netlink attribute.
@@ -50,7 +51,7 @@ func newSets(families []netip.Addr) (all sets) {
 				Interval: name == allowedSet, Concatenation: name == allowedSet,
 			}})
 		}
-		for _, name := range []string{proxiedSet, exposedSet, restrictedSet} {
+		for _, name := range []string{proxiedSet, exposedSet, restrictedSet, heldSet} {
 			add(name, nftables.MustConcatSetType(address, nftables.TypeInetProto, nftables.TypeInetService))
 		}
 		add(allowedSet, nftables.MustConcatSetType(address, nftables.TypeInetProto, nftables.TypeInetService, address))

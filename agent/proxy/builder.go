@@ -9,10 +9,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // serviceProxyName is the label by which a Service asks for another proxy than the default one.
 const serviceProxyName = "service.kubernetes.io/service-proxy-name"
+
+var localhost = dualstack.Addrs{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
 
 // proxied reports whether a Service exists, has addresses of its own, and is for this proxy.
 func proxied(s *corev1.Service) bool {
@@ -20,7 +23,8 @@ func proxied(s *corev1.Service) bool {
 		return false
 	}
 	_, elsewhere := s.Labels[serviceProxyName]
-	return !elsewhere && s.Spec.Type != corev1.ServiceTypeExternalName &&
+	_, headless := s.Labels[corev1.IsHeadlessService]
+	return !elsewhere && !headless && s.Spec.Type != corev1.ServiceTypeExternalName &&
 		s.Spec.ClusterIP != "" && s.Spec.ClusterIP != corev1.ClusterIPNone
 }
 
@@ -87,6 +91,9 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 		external.exposed, external.sources = true, []netip.Prefix{b.cfg.PodCIDRs.For(nodeIP), netip.PrefixFrom(nodeIP, nodeIP.BitLen())}
 	}
 	b.add(external, allocatedRoute, nodeIP, port.NodePort)
+	if key.protocol != sctpNAT {
+		b.add(r, allocatedRoute, localhost.For(clusterIP), port.NodePort)
+	}
 	for _, text := range s.Spec.ExternalIPs {
 		b.expose(external, externalIPRoute, text, port.Port)
 	}

@@ -3,7 +3,6 @@ package proxy
 import (
 	"net/netip"
 
-	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 )
 
@@ -87,11 +86,8 @@ func (b *builder) target(e *discoveryv1.Endpoint) (netip.Addr, bool) {
 	case b.cfg.ClusterCIDRs.Contains(ip):
 		return ip, ip != b.cfg.subnetOf(ip).Addr() // a subnet's first address is its node's
 	}
-	b.service.namesHosts = true
-	return ip, !b.topology.nodes[ip] || b.service.Name == apiService || isPod(e.TargetRef) && e.NodeName != nil
+	return ip, true
 }
-
-func isPod(ref *corev1.ObjectReference) bool { return ref != nil && ref.Kind == "Pod" }
 
 // parseAddr accepts addresses of the node's IP families. It refuses loopback, link-local, multicast, broadcast and
 // unspecified addresses, and the spellings that would pass later comparisons.

@@ -104,6 +104,7 @@ func (p *Proxy) Resume() {
 
 // stop ends the goroutines, and collects the sockets. A second call finds no sockets.
 func (p *Proxy) stop() *Handover {
+	p.stopHolding()
 	p.cancel()
 	p.tasks.Wait()
 	p.updating.Lock()

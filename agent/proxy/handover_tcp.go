@@ -27,6 +27,9 @@ type handedClient struct {
 
 // releaseLoop moves the sockets of a loop that has ended to h, and closes the loop.
 func releaseLoop(l *loop, h *Handover) {
+	if l.holding {
+		l.releaseHandshakes()
+	}
 	for c := range l.timed {
 		switch {
 		case c.state == relaying:

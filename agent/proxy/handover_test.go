@@ -17,6 +17,7 @@ import (
 
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/linux/fdstore"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // succeed starts the next proxy with the sockets of the earlier proxy. The next proxy knows no Service yet.
@@ -105,11 +106,23 @@ func TestClientsWaitForTheNextProxy(t *testing.T) {
 	open, toSite, slowQuery := mustDial(t, client.NS, webAddr), mustDial(t, client.NS, site[0].String()), send(dialUDP(t, client.NS, dnsAddr), "slow")
 	wantRead(t, send(open, "a"), "a")
 	<-dns.asked
-	h.update(service(nil), silent)
+	testkit.Await(t, "the Service is not held", func() bool { return !h.holds(t, webAddr) })
+	server.Shell(t, "nft 'table ip t { chain in { type filter hook input priority 0; tcp flags syn drop; }; }'")
 	clients := []net.Conn{open, mustDial(t, client.NS, webAddr)}
 	h.awaitMetric(t, "connections_total shop web", 2)
+	h.update(service(nil), silent)
+	held := make(chan net.Conn, 1)
+	go func() {
+		c, _ := dial(t, client.NS, webAddr) // nil is reported below
+		held <- c
+	}()
+	h.awaitMetric(t, "connections_total shop web", 3)
 
 	bundle := h.proxy.HandOver()
+	if clients = append(clients, <-held); clients[2] == (*net.TCPConn)(nil) {
+		t.Fatal("the client whose handshake was held has failed")
+	}
+	server.Shell(t, "nft delete table ip t")
 	for range 10 {
 		clients = append(clients, mustDial(t, client.NS, webAddr))
 	}

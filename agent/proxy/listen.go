@@ -38,6 +38,14 @@ func listen(ctx context.Context, p *Proxy, h *Handover) error {
 			return err
 		}
 	}
+	if err := p.handshakes.open(&p.cfg); err != nil {
+		p.log.Warn("Services accept connections even if no backend listens; the kernel needs the modules nft_log and nfnetlink_log", "error", err)
+	} else if err := p.loops[0].addHandshakes(); err != nil {
+		return err
+	} else {
+		p.table.holds.held = map[netip.AddrPort]bool{}
+	}
+	p.tasks.Go(func() { p.followListening(ctx) })
 	for i, c := range h.Conns {
 		adoptConn(p.loops[i%len(p.loops)], c, p.statsFor(c.Service))
 	}

@@ -26,6 +26,7 @@ type loop struct {
 	*dataPath
 	epoll, wakeup int
 	listeners     []int
+	holding       bool // the loop owns the handshakes
 	paused        bool // the listeners are not polled until the next tick
 
 	sockets    []*socket // by descriptor
@@ -56,6 +57,12 @@ func newLoop(d *dataPath) (_ *loop, err error) {
 func (l *loop) addListener(fd int) error {
 	l.listeners = append(l.listeners, fd)
 	return unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Fd: int32(fd)})
+}
+
+// addHandshakes makes the loop read the held packets, once the proxy has resumed.
+func (l *loop) addHandshakes() error {
+	l.holding = true
+	return unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, l.handshakes.log.FD, &unix.EpollEvent{Fd: int32(l.handshakes.log.FD)})
 }
 
 // run relays until ctx ends, and leaves all sockets open.
@@ -106,7 +113,7 @@ func (l *loop) timeout() (milliseconds int) {
 	switch {
 	case len(l.unfinished) > 0:
 		return 0
-	case len(l.timed) > 0 || l.paused:
+	case len(l.timed) > 0 || l.paused || l.holding && l.handshakes.count.Load() > 0:
 		return int(tick.Milliseconds())
 	}
 	return -1
@@ -118,6 +125,10 @@ func (l *loop) handle(e unix.EpollEvent, batch int) {
 	if slices.Contains(l.listeners, fd) {
 		// An accept in vain costs more than a poll, so a quiet loop accepts once. A busy loop must keep up.
 		l.accept(fd, 1+batch/4)
+		return
+	}
+	if l.holding && fd == l.handshakes.log.FD {
+		l.readHandshakes()
 		return
 	}
 	if fd >= len(l.sockets) || l.sockets[fd] == nil || l.sockets[fd].generation != e.Pad {
@@ -152,7 +163,11 @@ func (l *loop) accept(listener, most int) {
 
 func (l *loop) pause(paused bool) {
 	l.paused = paused
-	for _, fd := range l.listeners {
+	sources := slices.Clip(l.listeners)
+	if l.holding {
+		sources = append(sources, l.handshakes.log.FD)
+	}
+	for _, fd := range sources {
 		e := unix.EpollEvent{Fd: int32(fd)}
 		if !paused {
 			e.Events = unix.EPOLLIN
@@ -169,6 +184,9 @@ func (l *loop) onTick() {
 		if l.now >= c.deadline {
 			l.expire(c)
 		}
+	}
+	if l.holding {
+		l.expireHandshakes(l.now)
 	}
 }
 

@@ -31,6 +31,8 @@ type Interceptor interface {
 	Intercept(protocol uint8, add, remove []netip.AddrPort) error
 	Expose(protocol uint8, set map[netip.AddrPort][]netip.Prefix, remove []netip.AddrPort) error
 	Reserve(add, remove []netip.Addr) error
+	SetHoldGroup(group uint16) error
+	Hold(add, remove []netip.AddrPort) error
 }
 
 // DNS is the cluster's name server. *dns.Server implements it.
@@ -108,13 +110,14 @@ func (c *Config) setDefaults() {
 
 // dataPath is the state that the TCP loops and the UDP relays share.
 type dataPath struct {
-	cfg      Config
-	table    table
-	dialer   dialer
-	tunnels  tunnels
-	failures failures
-	limiter  limiter
-	warnings throttledLog
+	cfg        Config
+	table      table
+	dialer     dialer
+	tunnels    tunnels
+	handshakes handshakes
+	failures   failures
+	limiter    limiter
+	warnings   throttledLog
 
 	resumed    chan struct{}
 	holdsLocal atomic.Bool
@@ -158,6 +161,7 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 		warnings: throttledLog{log: log},
 		resumed:  make(chan struct{}),
 	}
+	p.table.holds.wake = make(chan struct{}, 1)
 	p.SetSecrets(cfg.Secrets)
 	p.tunnels.stats.name.Name = "(tunnel)"
 	p.inheritedStats = map[types.NamespacedName]*stats{p.tunnels.stats.name: &p.tunnels.stats}

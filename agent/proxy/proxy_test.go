@@ -135,9 +135,7 @@ func TestBackendsThatDoNotAnswerArePassedOver(t *testing.T) {
 		wantAnswer(t, client.NS, webAddr, fmt.Sprintf("%s saw %s", good.addr, client.addr))
 	}
 	h.update(service(nil), closed)
-	if got, err := ask(t, client.NS, webAddr); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("no backend answers: got %q, %v; want a reset", got, err)
-	}
+	wantRefused(t, client.NS, webAddr)
 	h.update(service(nil))
 	if got, err := ask(t, client.NS, webAddr); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("no backends: got %q, %v; want refused", got, err)
@@ -296,13 +294,26 @@ func openSockets(t *testing.T) int {
 	return n
 }
 
+func TestNodePortAtLocalhost(t *testing.T) {
+	h, outside := oneHost(t, nil)
+	server := h.pod(t, "server")
+	server.serveNames(t)
+	server.serveDatagrams(t)
+	h.update(service(nil), server)
+	wantAnswer(t, h.NS, "127.0.0.1:30080", server.saw(h.ip))
+	wantDatagram(t, dialUDP(t, h.NS, "127.0.0.1:30080"), 1, server, h.ip)
+
+	outside.Shell(t, `echo 1 >/proc/sys/net/ipv4/conf/out0/route_localnet
+		ip address flush dev lo; ip route add 127.0.0.1 via 192.0.2.1`)
+	wantDropped(t, outside, "127.0.0.1:30080")
+}
+
 func TestWhichEndpointsGetTraffic(t *testing.T) {
 	h, outside := oneHost(t, nil)
 	client, one, two := h.pod(t, "client"), h.pod(t, "one"), h.pod(t, "two")
 	for _, p := range []*pod{one, two} {
 		p.serveNames(t)
 	}
-	// All that the node itself listens on must stay out of reach of endpoints written by users.
 	handle(t, h.Listen(t, ":8080"), func(c net.Conn) { _, _ = io.WriteString(c, "the node saw somebody") })
 	at := func(addr string, change func(*discoveryv1.Endpoint)) discoveryv1.Endpoint {
 		e := ready(one)
@@ -343,13 +354,12 @@ func TestWhichEndpointsGetTraffic(t *testing.T) {
 		"loopback":    {nil, []discoveryv1.Endpoint{at("127.0.0.1", nil)}, webAddr, ""},
 		"link-local":  {nil, []discoveryv1.Endpoint{at("169.254.1.1", nil)}, webAddr, ""},
 		"on the link": {nil, []discoveryv1.Endpoint{at("169.254.7.7", nil)}, webAddr, ""},
-		"the node":    {nil, []discoveryv1.Endpoint{at("192.0.2.1", nil)}, webAddr, ""},
+		"the node":    {nil, []discoveryv1.Endpoint{at("192.0.2.1", nil)}, webAddr, "the node"},
 		"its gateway": {nil, []discoveryv1.Endpoint{at("10.42.1.0", nil)}, webAddr, ""},
 		"a service":   {nil, []discoveryv1.Endpoint{at("10.43.0.1", nil)}, webAddr, ""},
 		"nonsense":    {nil, []discoveryv1.Endpoint{at("", nil), at("host.example", nil), {}}, webAddr, ""},
-		"a pod in the node's network": {nil, []discoveryv1.Endpoint{at("192.0.2.1", func(e *discoveryv1.Endpoint) {
-			e.TargetRef = &corev1.ObjectReference{Kind: "Pod", Name: "ingress"}
-		})}, webAddr, "the node"},
+		"labelled headless": {func(s *corev1.Service) { s.Labels = map[string]string{corev1.IsHeadlessService: ""} },
+			[]discoveryv1.Endpoint{ready(one)}, port, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h.set(service(test.service), slice(test.endpoints...))

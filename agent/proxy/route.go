@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -75,6 +76,8 @@ type route struct {
 	backends, inside, serving []netip.AddrPort
 	balancer                  *balancer
 	affinity                  time.Duration
+	// listening points to a backend that has accepted a connection, if one is known. Only TCP routes with backends have it.
+	listening *atomic.Pointer[netip.AddrPort]
 
 	// exposed and sources are for Interceptor.Expose.
 	exposed bool

@@ -77,7 +77,7 @@ func TestWhichAddressesAServiceGets(t *testing.T) {
 			got = append(got, addr)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, []string{webAddr, nodePortAddr, "192.0.2.1:80", "203.0.113.3:80"}) {
+	if slices.Sort(got); !slices.Equal(got, []string{webAddr, "127.0.0.1:30080", nodePortAddr, "192.0.2.1:80", "203.0.113.3:80"}) {
 		t.Errorf("the Service has %q", got)
 	}
 }
@@ -111,8 +111,8 @@ func TestServiceThatIsItsOwnBackend(t *testing.T) {
 	endpoints := slice(discoveryv1.Endpoint{Addresses: []string{"192.0.2.1"}, NodeName: &h.name, TargetRef: &corev1.ObjectReference{Kind: "Pod"}})
 	endpoints.Ports[0].Port = ptr(int32(80))
 	h.set(loadBalancer(corev1.LoadBalancerIngress{IP: "192.0.2.1"}), endpoints)
-	wantReset(t, outside, nodePortAddr)
-	h.awaitMetric(t, "connections_total shop web", 1)
+	wantRefused(t, outside, nodePortAddr)
+	h.awaitMetric(t, "failures_total shop dial web", 1)
 	serveText(t, h.NS, ":80", "the pod in the host's network")
 	wantAnswer(t, outside, nodePortAddr, "the pod in the host's network")
 }
@@ -176,7 +176,9 @@ func TestOnlyPermittedBackendsAreChosen(t *testing.T) {
 		wantAnswer(t, outside, nodePortAddr, p.saw(outsideIP))
 	}
 	a.update(service(nil), pods[:2]...)
-	wantReset(t, outside, nodePortAddr)
+	if got, err := ask(t, outside, nodePortAddr); err == nil {
+		t.Errorf("a client that may reach no backend got %q", got)
+	}
 	a.awaitMetric(t, "failures_total shop denied web", 1)
 	session := dialUDP(t, outside, nodePortAddr)
 	for _, p := range pods[:2] {

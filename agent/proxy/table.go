@@ -11,8 +11,9 @@ import (
 
 // table finds the route of a destination, and keeps the Interceptor in step.
 type table struct {
-	cfg *Config
-	nat natRoutes
+	cfg   *Config
+	nat   natRoutes
+	holds holds
 
 	mu     sync.RWMutex             // never held while the kernel is asked
 	routes map[destination][]*route // ordered by compareRoutes; the lists are immutable
@@ -69,6 +70,7 @@ func (t *table) replace(old, now []*route) error {
 		next[r.to] = slices.DeleteFunc(next[r.to], func(other *route) bool { return other == r })
 	}
 	for _, r := range now {
+		r.inheritListening(first(t.routes[r.to]))
 		next[r.to] = append(next[r.to], r)
 	}
 	changes := map[protocol]*kernelChange{tcp: {}, udp: {}}
@@ -88,13 +90,18 @@ func (t *table) replace(old, now []*route) error {
 	for proto, c := range changes {
 		err = errors.Join(err, t.cfg.Interceptor.Intercept(uint8(proto), nil, c.release), t.cfg.Interceptor.Expose(uint8(proto), c.expose, c.hide))
 	}
+	var changedTCP []netip.AddrPort
 	for to, routes := range next {
+		if to.protocol == tcp {
+			changedTCP = append(changedTCP, to.addr)
+		}
 		t.mu.Lock()
 		if t.routes[to] = routes; len(routes) == 0 {
 			delete(t.routes, to)
 		}
 		t.mu.Unlock()
 	}
+	err = errors.Join(err, t.updateHolds(changedTCP))
 	for proto, c := range changes {
 		err = errors.Join(err, t.cfg.Interceptor.Intercept(uint8(proto), c.intercept, nil))
 	}

@@ -44,10 +44,11 @@ type conn struct {
 
 // attempt is the search for a backend. The client's bytes stay in the kernel meanwhile.
 type attempt struct {
-	picker      picker
-	from, to    netip.AddrPort // of the client's connection
-	backend     destination    // the last that was tried
-	exit        *exit          // nil for a direct dial
+	picker picker
+	flow
+	synAck      *segment    // nil unless the client's handshake is held
+	backend     destination // the last that was tried
+	exit        *exit       // nil for a direct dial
 	header      []byte
 	began       time.Duration
 	secondRound bool
@@ -57,6 +58,15 @@ type attempt struct {
 // admit takes an accepted socket. Its local address is the address that the client dialled.
 func (l *loop) admit(fd int, from netip.AddrPort) {
 	to, err := localAddr(fd)
+	if c := l.handshakes.take(flow{from, to}); c != nil {
+		c.client.fd, l.timed[c] = fd, struct{}{}
+		if l.watch(&c.backend) != nil {
+			l.finish(c, true)
+			return
+		}
+		l.beginRelay(c)
+		return
+	}
 	r := l.table.find(destination{tcp, to})
 	client, ok := l.cfg.clientOf(from, to)
 	ok = ok && err == nil && r != nil && (r.kind != tunnelRoute || l.tunnels.isEntry(from.Addr()))
@@ -78,15 +88,20 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 		closeFD(fd)
 		return
 	}
-	c := &conn{stats: r.stats, attempt: &attempt{from: from, to: to, began: l.now}, deadline: l.now + tunnelTimeout}
-	c.client, c.backend = socket{conn: c, fd: fd, readable: true, writable: true}, socket{conn: c, fd: -1}
-	l.timed[c] = struct{}{}
+	c := l.newConn(r, fd, flow{from, to})
 	if r.kind != tunnelRoute {
 		c.attempt.picker = newPicker(&l.cfg, r, client)
 		l.dialNext(c)
 	} else if l.watch(&c.client) != nil {
 		l.finish(c, true)
 	}
+}
+
+func (l *loop) newConn(r *route, client int, f flow) *conn {
+	c := &conn{stats: r.stats, attempt: &attempt{flow: f, began: l.now}, deadline: l.now + tunnelTimeout}
+	c.client, c.backend = socket{conn: c, fd: client, readable: true, writable: true}, socket{conn: c, fd: -1}
+	l.timed[c] = struct{}{}
+	return c
 }
 
 // readHeader begins a connection at the exit of a tunnel.
@@ -131,6 +146,12 @@ func (l *loop) dialNext(c *conn) {
 		a.picker, a.secondRound = newPicker(&l.cfg, r, a.picker.client), true
 	}
 	l.noteRefusal(&a.picker, a.backend.addr.IsValid())
+	if a.backend.addr.IsValid() {
+		l.table.holds.noteListening(a.picker.route, nil)
+	}
+	if a.synAck != nil {
+		l.refuseHandshake(c)
+	}
 	isExit := a.picker.route.kind == tunnelRoute
 	if isExit {
 		_, _ = send(c.client.fd, []byte{backendRefused})
@@ -203,10 +224,22 @@ func (l *loop) redial(c *conn) {
 }
 
 func (l *loop) establish(c *conn) {
-	if c.attempt.picker.route.kind == tunnelRoute {
+	a := c.attempt
+	switch r := a.picker.route; {
+	case r.kind == tunnelRoute:
 		c.backend.pending = []byte{backendAccepted}
+	case r.unconfirmed():
+		backend := a.backend.addr
+		l.table.holds.noteListening(r, &backend)
 	}
-	c.stats.connected(l.now - c.attempt.began)
+	if c.stats.connected(l.now - a.began); a.synAck != nil {
+		l.completeHandshake(c)
+	} else {
+		l.beginRelay(c)
+	}
+}
+
+func (l *loop) beginRelay(c *conn) {
 	c.state, c.attempt, c.deadline = relaying, nil, l.now+keepAliveAfter
 	if l.relay(c); c.state == closed {
 		return

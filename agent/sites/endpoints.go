@@ -113,7 +113,7 @@ func (e *endpoints) addresses(entry servicefeed.Entry, portName string) []netip.
 	for _, slice := range entry.Slices {
 		number := ingress.TargetPort(slice, port)
 		for i := range slice.Endpoints {
-			addr, allowed := e.externals.cfg.Guard.endpoint(entry.Name, &slice.Endpoints[i])
+			addr, allowed := e.externals.cfg.Guard.endpoint(&slice.Endpoints[i])
 			switch c := slice.Endpoints[i].Conditions; {
 			case !allowed, number == 0:
 			case ptr.Deref(c.Ready, true):

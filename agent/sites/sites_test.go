@@ -16,7 +16,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
@@ -66,10 +65,10 @@ func TestEndpointsAreFollowed(t *testing.T) {
 func TestGuard(t *testing.T) {
 	g := testGuard()
 	for address, want := range map[string]bool{
-		"198.51.100.1": true, "10.42.0.1": true, nodeAddr: false, "10.43.0.1": false, "::ffff:10.43.0.1": false, "127.0.0.1": false,
+		"198.51.100.1": true, "10.42.0.1": true, nodeAddr: true, "10.43.0.1": false, "::ffff:10.43.0.1": false, "127.0.0.1": false,
 		"::1": false, "::ffff:127.0.0.1": false, "0.0.0.0": false, "169.254.0.7": false, "fe80::7": false, "x": false,
 	} {
-		if _, got := g.endpoint(types.NamespacedName{}, &discoveryv1.Endpoint{Addresses: []string{address}}); got != want {
+		if _, got := g.endpoint(&discoveryv1.Endpoint{Addresses: []string{address}}); got != want {
 			t.Errorf("an endpoint at %s: %v", address, got)
 		}
 	}

@@ -33,12 +33,12 @@ func modules(c *checker) {
 	if builtin == "" || loadable == "" {
 		return
 	}
-	for _, name := range strings.Fields("overlay veth nf_tables nft_tproxy nft_socket nft_fib_inet nft_reject_inet nft_ct nft_masq vxlan") {
+	for _, name := range strings.Fields("overlay veth nf_tables nft_tproxy nft_socket nft_fib_inet nft_reject_inet nft_ct nft_masq nft_log nfnetlink_log vxlan") {
 		if file := "/" + name + ".ko"; strings.Contains(builtin, file) || strings.Contains(loadable, file) || c.has("/sys/module/"+name) {
 			continue
 		}
 		level := Failure
-		if name == "vxlan" { // only the overlay needs it
+		if name == "vxlan" || strings.HasSuffix(name, "_log") { // only the overlay and the refusal of clients need them
 			level = Warning
 		}
 		c.add(level, "the kernel lacks the module "+name, "install linux-modules-extra or kernel-modules-extra, or a generic kernel")

@@ -37,14 +37,18 @@ func Send(conn *net.IPConn, from, to netip.Addr, parts ...[]byte) error {
 	if err != nil {
 		return err
 	}
+	outer := socket.Control(func(fd uintptr) { err = SendDescriptor(int(fd), from, to, parts...) })
+	return errors.Join(outer, err)
+}
+
+// SendDescriptor is Send for a socket that package net does not own.
+func SendDescriptor(fd int, from, to netip.Addr, parts ...[]byte) error {
 	source, peer := unix.PktInfo6(&unix.Inet6Pktinfo{Addr: from.As16()}), unix.Sockaddr(&unix.SockaddrInet6{Addr: to.As16()})
 	if from.Is4() && to.Is4() {
 		source, peer = unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()}), &unix.SockaddrInet4{Addr: to.As4()}
 	}
-	outer := socket.Control(func(fd uintptr) {
-		_, err = unix.SendmsgBuffers(int(fd), parts, source, peer, unix.MSG_DONTWAIT)
-	})
-	return errors.Join(outer, err)
+	_, err := unix.SendmsgBuffers(fd, parts, source, peer, unix.MSG_DONTWAIT)
+	return err
 }
 
 // Checksum returns the Internet checksum (RFC 1071) of the parts. Only the last part may have an odd length.

@@ -1,0 +1,110 @@
+package proxy
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+// holdPause bounds the transactions that clients can cause.
+const holdPause = 100 * time.Millisecond
+
+// holds keeps the kernel's set of held destinations in step with the unconfirmed routes.
+type holds struct {
+	held map[netip.AddrPort]bool // nil while nothing can be held. Proxy.updating guards it.
+
+	mu    sync.Mutex
+	stale []netip.AddrPort
+	wake  chan struct{}
+}
+
+// unconfirmed reports whether a route has TCP backends, of which none is known to listen. r may be nil.
+func (r *route) unconfirmed() bool {
+	return r != nil && r.listening != nil && r.listening.Load() == nil
+}
+
+// inheritListening prepares a route that is not in the table yet. old may be nil.
+func (r *route) inheritListening(old *route) {
+	if r.to.protocol != tcp || len(r.backends)+len(r.inside) == 0 {
+		return
+	}
+	r.listening = &atomic.Pointer[netip.AddrPort]{}
+	if old == nil || old.listening == nil {
+		return
+	}
+	if backend := old.listening.Load(); backend != nil && (contains(r.backends, *backend) || contains(r.inside, *backend)) {
+		r.listening.Store(backend)
+	}
+}
+
+// noteListening records a backend that has accepted a connection, or nil after all backends have failed.
+func (h *holds) noteListening(r *route, backend *netip.AddrPort) {
+	if r.listening == nil || (r.listening.Swap(backend) == nil) == (backend == nil) {
+		return
+	}
+	h.mu.Lock()
+	h.stale = append(h.stale, r.to.addr)
+	h.mu.Unlock()
+	select {
+	case h.wake <- struct{}{}:
+	default:
+	}
+}
+
+// updateHolds tells the kernel about these destinations. A port on all addresses is held only on the node's InternalIP.
+func (t *table) updateHolds(addrs []netip.AddrPort) error {
+	held := t.holds.held
+	if held == nil {
+		return nil
+	}
+	var add, remove []netip.AddrPort
+	for _, addr := range addrs {
+		if addr.Addr().IsUnspecified() {
+			addr = netip.AddrPortFrom(t.cfg.NodeIPs.For(addr.Addr()), addr.Port())
+		}
+		switch wanted := t.find(destination{tcp, addr}).unconfirmed(); {
+		case wanted && !held[addr]:
+			held[addr], add = true, append(add, addr)
+		case !wanted && held[addr]:
+			delete(held, addr)
+			remove = append(remove, addr)
+		}
+	}
+	return t.cfg.Interceptor.Hold(add, remove)
+}
+
+// followListening passes on what the loops have learned.
+func (p *Proxy) followListening(ctx context.Context) {
+	h := &p.table.holds
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-h.wake:
+		}
+		h.mu.Lock()
+		stale := h.stale
+		h.stale = nil
+		h.mu.Unlock()
+		p.updating.Lock()
+		p.report(p.table.updateHolds(stale))
+		p.updating.Unlock()
+		sleep.For(ctx, holdPause)
+	}
+}
+
+// stopHolding lets the kernel complete all handshakes, so that clients can wait for the next proxy.
+func (p *Proxy) stopHolding() {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	if h := &p.table.holds; h.held != nil {
+		p.report(p.cfg.Interceptor.Hold(nil, slices.Collect(maps.Keys(h.held))))
+		h.held = nil
+	}
+}

@@ -1,0 +1,97 @@
+package nflog
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"syscall"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// From linux/netfilter/nfnetlink_log.h.
+const (
+	packetMessage, configMessage = unix.NFNL_SUBSYS_ULOG << 8, unix.NFNL_SUBSYS_ULOG<<8 | 1
+
+	commandAttribute, modeAttribute, thresholdAttribute = 1, 2, 5 // of configMessage
+	payloadAttribute                                    = 9       // of packetMessage
+
+	bind, unbind = 1, 2
+	copyPacket   = 2
+	headerSize   = 4 // struct nfgenmsg
+)
+
+// queueBytes holds about 4,000 packets, because the kernel spends a page or two on each. Only the bytes in use take memory.
+const queueBytes = 16 << 20
+
+// Socket receives the packets of one group. Only one goroutine may use it.
+type Socket struct {
+	FD     int
+	group  uint16
+	buffer [8192]byte
+}
+
+// Open takes a group in the calling thread's network namespace. Each packet comes at once, cut to size bytes.
+func Open(group uint16, size uint32) (*Socket, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
+	if err != nil {
+		return nil, fmt.Errorf("open a netlink socket: %w", err)
+	}
+	s := &Socket{FD: fd, group: group}
+	err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueBytes),
+		unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1),
+		s.configure(netlink.Attribute{Type: commandAttribute, Data: []byte{bind}},
+			netlink.Attribute{Type: modeAttribute, Data: append(binary.BigEndian.AppendUint32(nil, size), copyPacket, 0)},
+			netlink.Attribute{Type: thresholdAttribute, Data: binary.BigEndian.AppendUint32(nil, 1)}))
+	if err != nil {
+		_ = unix.Close(fd)
+		return nil, fmt.Errorf("take the netfilter log group %d: %w", group, err)
+	}
+	return s, nil
+}
+
+// configure asks for no acknowledgement. The kernel queues an error before the write returns.
+func (s *Socket) configure(attributes ...netlink.Attribute) error {
+	data, _ := netlink.MarshalAttributes(attributes) // they are short
+	data = append(binary.BigEndian.AppendUint16([]byte{unix.AF_UNSPEC, unix.NFNETLINK_V0}, s.group), data...)
+	request, err := netlink.Message{Data: data,
+		Header: netlink.Header{Length: uint32(unix.NLMSG_HDRLEN + len(data)), Type: configMessage, Flags: netlink.Request}}.MarshalBinary()
+	if err == nil {
+		_, err = unix.Write(s.FD, request)
+	}
+	for _, m := range s.read() {
+		if m.Header.Type == unix.NLMSG_ERROR && len(m.Data) >= 4 {
+			return unix.Errno(-int32(binary.NativeEndian.Uint32(m.Data)))
+		}
+	}
+	return err
+}
+
+func (s *Socket) read() []syscall.NetlinkMessage {
+	n, _ := unix.Read(s.FD, s.buffer[:])
+	messages, _ := syscall.ParseNetlinkMessage(s.buffer[:max(n, 0)]) // the kernel has written them
+	return messages
+}
+
+// Receive returns the next packet from its IP header on, or nil if no packet waits. The caller owns the bytes.
+func (s *Socket) Receive() []byte {
+	for _, m := range s.read() {
+		if m.Header.Type != packetMessage || len(m.Data) < headerSize {
+			continue
+		}
+		attributes, _ := netlink.UnmarshalAttributes(m.Data[headerSize:])
+		for _, a := range attributes {
+			if a.Type == payloadAttribute {
+				return a.Data
+			}
+		}
+	}
+	return nil
+}
+
+// Close frees the group at once, even while a child between fork and exec has the descriptor.
+func (s *Socket) Close() {
+	_ = s.configure(netlink.Attribute{Type: commandAttribute, Data: []byte{unbind}})
+	_ = unix.Close(s.FD)
+}
