@@ -61,6 +61,16 @@ func (b balancedCluster) testOwnAddresses(t *testing.T) {
 		b.awaitDialError(t, ip, "10250", func(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) })
 	}
 
+	kubectl(t, b.cluster, "annotate", "service", "web", "metallb.io/allow-shared-ip=web")
+	b.apply(t, `apiVersion: v1
+kind: Service
+metadata: {name: shared, annotations: {metallb.io/allow-shared-ip: web}}
+spec: {type: LoadBalancer, ipFamilyPolicy: RequireDualStack, selector: {app: web}, ports: [{port: 81, targetPort: 8080}]}`)
+	for _, ip := range ips {
+		b.awaitDialError(t, ip, "81", func(err error) bool { return err == nil })
+	}
+	kubectl(t, b.cluster, "delete", "service", "shared")
+
 	b.expose(t, "web", "default", spec+", loadBalancerSourceRanges: [198.51.100.0/24]")
 	for _, ip := range ips {
 		b.awaitDialError(t, ip, "80", os.IsTimeout)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -60,9 +61,9 @@ type Announcer struct {
 	placed chan []placement // nil unless place is running
 }
 
-// address is one address of a Service.
+// address is one address of a Service, or of several Services that share it.
 type address struct {
-	service    corev1.ObjectReference
+	services   map[types.NamespacedName]servicefeed.Entry
 	candidates candidates
 	refresh    time.Time
 	failure    string       // the last that was reported
@@ -138,24 +139,36 @@ func (a *Announcer) update(entry servicefeed.Entry) {
 		wanted = loadbalancer.Announced(entry.Service)
 	}
 	for _, ip := range a.byService[entry.Name] {
-		ad := a.addresses[ip] // it may have passed to another Service in the same batch
-		if ad != nil && ad.service.Namespace == entry.Name.Namespace && ad.service.Name == entry.Name.Name && !slices.Contains(wanted, ip) {
+		ad := a.addresses[ip]
+		if delete(ad.services, entry.Name); len(ad.services) > 0 {
+			ad.merge(ip)
+		} else if !slices.Contains(wanted, ip) {
 			a.leave(ad)
 			delete(a.addresses, ip)
 		}
 	}
-	if len(wanted) == 0 {
+	if a.byService[entry.Name] = wanted; len(wanted) == 0 {
 		delete(a.byService, entry.Name)
-		return
 	}
-	a.byService[entry.Name] = wanted
 	for _, ip := range wanted {
 		if a.addresses[ip] == nil {
-			a.addresses[ip] = &address{}
+			a.addresses[ip] = &address{services: map[types.NamespacedName]servicefeed.Entry{}}
 		}
-		ad, s := a.addresses[ip], entry.Service
-		ad.service = corev1.ObjectReference{APIVersion: "v1", Kind: "Service", Namespace: s.Namespace, Name: s.Name, UID: s.UID}
-		ad.candidates, ad.refresh = candidatesOf(entry, ip), time.Time{}
+		a.addresses[ip].services[entry.Name] = entry
+		a.addresses[ip].merge(ip)
+	}
+}
+
+// merge follows a change of the address' Services.
+func (ad *address) merge(ip netip.Addr) {
+	ad.candidates, ad.refresh = candidatesOf(ip, slices.Collect(maps.Values(ad.services))...), time.Time{}
+}
+
+// record queues an event for each Service of the address.
+func (a *Announcer) record(ad *address, kind, reason, message string) {
+	for name, entry := range ad.services {
+		a.cfg.Record(corev1.ObjectReference{APIVersion: "v1", Kind: "Service", Namespace: name.Namespace, Name: name.Name, UID: entry.Service.UID},
+			kind, reason, message)
 	}
 }
 
@@ -227,14 +240,14 @@ func (a *Announcer) report(ip netip.Addr, ad *address, extra time.Duration) {
 	e := ad.election
 	if e.holds && !ad.held {
 		a.log.Info("this node announces the address of a load balancer", "address", ip)
-		a.cfg.Record(ad.service, corev1.EventTypeNormal, "Announced", fmt.Sprintf("Node %s announces %s", a.cfg.Node, ip))
+		a.record(ad, corev1.EventTypeNormal, "Announced", fmt.Sprintf("Node %s announces %s", a.cfg.Node, ip))
 	} else if ad.held && !e.holds {
 		a.log.Info("another machine announces the address of a load balancer", "address", ip, "mac", e.holder.String(), "extraTime", extra)
 	}
 	rival := e.conflict.Rival()
 	if rival != ad.rival && rival != (neighbor.MAC{}) {
 		a.log.Warn("another machine also answers for the address of a load balancer", "address", ip, "mac", rival.String())
-		a.cfg.Record(ad.service, corev1.EventTypeWarning, "AddressConflict", fmt.Sprintf("Node %s announces %s, but %s answers for it too. "+
+		a.record(ad, corev1.EventTypeWarning, "AddressConflict", fmt.Sprintf("Node %s announces %s, but %s answers for it too. "+
 			"Remove the address from that machine or from the range. If the machine is a node, let the switches pass EtherType 0x88b5.", a.cfg.Node, ip, rival))
 	}
 	ad.held, ad.rival = e.holds, rival
@@ -270,7 +283,7 @@ func (a *Announcer) refresh(p placement) {
 	case err.Error() != ad.failure && p.rank < frontRanks:
 		ad.failure = err.Error()
 		a.log.Warn("this node cannot announce the address of a load balancer", "address", ip, "error", err)
-		a.cfg.Record(ad.service, corev1.EventTypeWarning, "CannotAnnounce",
+		a.record(ad, corev1.EventTypeWarning, "CannotAnnounce",
 			fmt.Sprintf("Node %s cannot announce %s: %v. Use a range in an Ethernet network of the nodes.", a.cfg.Node, ip, err))
 	}
 }

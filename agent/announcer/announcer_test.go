@@ -31,7 +31,7 @@ func TestCandidates(t *testing.T) {
 	e := entry("web", "192.0.2.1")
 	expect := func(why, ip, want string) {
 		t.Helper()
-		c, got := candidatesOf(e, netip.MustParseAddr(ip)), ""
+		c, got := candidatesOf(netip.MustParseAddr(ip), e), ""
 		for _, n := range nodes {
 			if c.include(n) {
 				got += n.Name + string(rune('0'+c.rank(n.Name, nodes)))
@@ -47,6 +47,20 @@ func TestCandidates(t *testing.T) {
 	expect("policy Local", "192.0.2.1", "a0")
 	e.Service.Annotations = map[string]string{loadbalancer.NodesAnnotation: "edge"}
 	expect("a Gateway", "192.0.2.1", "b0")
+}
+
+func TestSharedAddressStaysWhileAnyServiceHasABackend(t *testing.T) {
+	a, ip := New(Config{}, nil), netip.MustParseAddr("192.0.2.1")
+	served, empty := entry("served", ip.String()), entry("empty", ip.String())
+	empty.Slices = nil
+	for _, e := range []servicefeed.Entry{served, empty, {Name: empty.Name}, empty} {
+		if a.update(e); a.addresses[ip] == nil || !a.addresses[ip].candidates.backends["a"] {
+			t.Fatalf("after %v, the node with the backend is no candidate", e.Name)
+		}
+	}
+	if a.update(servicefeed.Entry{Name: served.Name}); len(a.addresses[ip].candidates.backends) > 0 {
+		t.Errorf("the deleted Service's backends still count")
+	}
 }
 
 func TestAddressPassesToAnotherService(t *testing.T) {

@@ -26,25 +26,32 @@ type candidates struct {
 	others labels.Selector
 }
 
-func candidatesOf(entry servicefeed.Entry, address netip.Addr) candidates {
+// candidatesOf returns the nodes that any of the Services would choose. Each node relays for all of them.
+func candidatesOf(address netip.Addr, services ...servicefeed.Entry) candidates {
 	c := candidates{address, map[string]bool{}, labels.Nothing()}
+	for _, entry := range services {
+		c.add(entry)
+	}
+	return c
+}
+
+func (c *candidates) add(entry servicefeed.Entry) {
 	if text, ok := entry.Service.Annotations[loadbalancer.NodesAnnotation]; ok {
 		if selector, err := labels.Parse(text); err == nil {
 			c.others = selector
 		}
-		return c
+		return
 	}
 	for _, slice := range entry.Slices {
 		for _, e := range slice.Endpoints {
-			if string(slice.AddressType) == string(dualstack.Family(address)) && ptr.Deref(e.Conditions.Ready, true) {
+			if string(slice.AddressType) == string(dualstack.Family(c.address)) && ptr.Deref(e.Conditions.Ready, true) {
 				c.backends[ptr.Deref(e.NodeName, "")] = true
+				if entry.Service.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
+					c.others = labels.Everything()
+				}
 			}
 		}
 	}
-	if len(c.backends) > 0 && entry.Service.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
-		c.others = labels.Everything()
-	}
-	return c
 }
 
 func (c candidates) include(node *corev1.Node) bool {

@@ -66,12 +66,13 @@ func (n *network) start(i int) {
 	send := func(sent neighbor.Message, also ...neighbor.MAC) error { n.Send(m.Port, sent, also...); return nil }
 	for k := range n.addresses {
 		ip := netip.AddrFrom4([4]byte{192, 0, 2, byte(k + 1)})
-		ad := &address{candidates: candidatesOf(entry("web", ip.String()), ip), refresh: time.Now().Add(24 * time.Hour)}
+		a.update(entry(ip.String(), ip.String()))
+		ad := a.addresses[ip]
+		ad.refresh = time.Now().Add(24 * time.Hour)
 		ad.election = &election{address: ip, self: m.MAC, rank: i, send: func(sent neighbor.Message) { a.send(send, ad, sent) }}
 		for _, other := range n.machines[:min(len(n.machines), frontRanks)] {
 			ad.front = append(ad.front, other.MAC)
 		}
-		a.addresses[ip] = ad
 	}
 	m.announcer, m.Inbox, m.stalled, m.killed = a, nil, false, false
 }

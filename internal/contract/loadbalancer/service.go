@@ -74,8 +74,7 @@ func RenewClaim(svc, old *corev1.Service) {
 }
 
 func sameClaim(a, b *corev1.Service) bool {
-	differs := func(annotation string) bool { return a.Annotations[annotation] != b.Annotations[annotation] }
-	return a.Spec.LoadBalancerIP == b.Spec.LoadBalancerIP && !differs(RangeAnnotation) && !differs(AddressesAnnotation) &&
+	return RequestedAddresses(a) == RequestedAddresses(b) && RequestedRange(a) == RequestedRange(b) && SharingKey(a) == SharingKey(b) &&
 		slices.EqualFunc(a.Spec.Ports, b.Spec.Ports, func(p, q corev1.ServicePort) bool { return p.Protocol == q.Protocol && p.Port == q.Port })
 }
 

@@ -20,19 +20,28 @@ import (
 // addressPool hands out the addresses of the ranges during one plan.
 type addressPool struct {
 	ranges    []lb.Range
-	holders   map[netip.Addr]*corev1.Service
+	holders   map[netip.Addr]*holders
+	shared    map[string][]netip.Addr // by sharing key
 	requested map[netip.Addr]bool
 	machines  func() sets.Set[netip.Addr] // the addresses of nodes and servers
 	cursors   map[lb.Range]netip.Addr     // where the search of a range goes on
 }
 
+// newAddressPool takes the Services in the order of their last changes. An edit therefore takes no address from another Service.
 func newAddressPool(v fsm.View, ranges []lb.Range, virtualIP netip.Addr, all []*corev1.Service) *addressPool {
-	p := &addressPool{ranges: ranges, holders: map[netip.Addr]*corev1.Service{}, requested: map[netip.Addr]bool{},
+	p := &addressPool{ranges: ranges, holders: map[netip.Addr]*holders{}, shared: map[string][]netip.Addr{}, requested: map[netip.Addr]bool{},
 		cursors:  map[lb.Range]netip.Addr{},
 		machines: sync.OnceValue(func() sets.Set[netip.Addr] { return sets.New(kinds.MachineAddrs(v)...).Insert(virtualIP) })}
 	for _, svc := range all {
 		for _, a := range statusAddresses(svc) {
-			p.holders[a] = cmp.Or(p.holders[a], svc)
+			if !lb.Owned(svc) { // another program has chosen the address
+				p.hold(a, svc, "")
+			}
+		}
+	}
+	for _, svc := range all {
+		for _, a := range lb.Announced(svc) {
+			p.hold(a, svc, lb.SharingKey(svc))
 		}
 		addresses, _ := requests(svc) // assign reports the mistake
 		for _, a := range addresses {
@@ -44,7 +53,7 @@ func newAddressPool(v fsm.View, ranges []lb.Range, virtualIP netip.Addr, all []*
 
 // requests returns the addresses that the Service asks for. ok is false unless each has another of the Service's families.
 func requests(svc *corev1.Service) (addresses []netip.Addr, ok bool) {
-	for _, text := range lb.SplitList(cmp.Or(svc.Annotations[lb.AddressesAnnotation], svc.Spec.LoadBalancerIP)) {
+	for _, text := range lb.SplitList(lb.RequestedAddresses(svc)) {
 		a, err := netip.ParseAddr(text)
 		family := dualstack.Family(a)
 		if err != nil || !slices.Contains(svc.Spec.IPFamilies, family) || ofFamily(addresses, family).IsValid() {
@@ -66,6 +75,7 @@ func ofFamily(addresses []netip.Addr, family corev1.IPFamily) netip.Addr {
 }
 
 // serves reports whether the Service needs addresses of its own instead of the nodes' addresses.
+// MetalLB's annotations do not count, because many charts have them.
 func (p *addressPool) serves(svc *corev1.Service) bool {
 	if metav1.HasAnnotation(svc.ObjectMeta, lb.NodesAnnotation) {
 		return true
@@ -79,10 +89,10 @@ func (p *addressPool) serves(svc *corev1.Service) bool {
 // request or a server without the flag takes nothing offline.
 func (p *addressPool) assign(svc *corev1.Service) decision {
 	wanted, valid := requests(svc)
-	have := slices.DeleteFunc(lb.Announced(svc), func(a netip.Addr) bool { return p.holders[a] != svc })
+	have := slices.DeleteFunc(lb.Announced(svc), func(a netip.Addr) bool { return p.holders[a].obstacle(svc) != "" })
 	if !valid {
-		d := refusal("InvalidAddress", "The annotation %s or spec.loadBalancerIP must have at most one address for each of the families %v.",
-			lb.AddressesAnnotation, svc.Spec.IPFamilies)
+		d := refusal("InvalidAddress", "The Service asks for %.100q. Ask for at most one address for each of the families %v.",
+			lb.RequestedAddresses(svc), svc.Spec.IPFamilies)
 		d.ingress = ingressOf(have, nil)
 		return d
 	}
@@ -97,7 +107,8 @@ func (p *addressPool) assign(svc *corev1.Service) decision {
 			d = failure
 		}
 		if a = cmp.Or(a, old); a.IsValid() {
-			addresses, p.holders[a] = append(addresses, a), svc
+			addresses = append(addresses, a)
+			p.hold(a, svc, lb.SharingKey(svc))
 		}
 	}
 	d.ingress = ingressOf(addresses, nil)
@@ -106,7 +117,7 @@ func (p *addressPool) assign(svc *corev1.Service) decision {
 
 // choose returns the Service's address of one family, or the zero address and the reason. old and request may be zero.
 func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, request netip.Addr) (a netip.Addr, failure decision) {
-	name := svc.Annotations[lb.RangeAnnotation]
+	name := lb.RequestedRange(svc)
 	ranges := slices.DeleteFunc(slices.Clone(p.ranges), func(r lb.Range) bool {
 		return dualstack.Family(r.First) != family || name != "" && r.Name != name
 	})
@@ -116,20 +127,20 @@ func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, r
 	if name == "" && !inRange && !request.IsValid() && slices.ContainsFunc(p.ranges, isDefault) {
 		ranges = slices.DeleteFunc(ranges, func(r lb.Range) bool { return !isDefault(r) }) // other ranges need their name
 	}
-	switch holder := p.holders[request]; {
+	switch obstacle := p.holders[request].obstacle(svc); {
 	case len(ranges) == 0:
 		return a, refusal("NoRange", "There is no %s range named %.63q. Add it to the ConfigMap kube-system/%s, or to --load-balancer-range on all servers.",
 			family, cmp.Or(name, lb.DefaultRange), lb.RangesConfigMap)
 	case inRange && preferred == old:
 		return old, failure
 	case !request.IsValid():
-		return p.anyOf(ranges), refusal("RangeFull", "The Service's ranges have no free %s address. Add a range or delete a Service.", family)
+		return cmp.Or(p.toShare(svc, ranges), p.anyOf(ranges)), refusal("RangeFull", "The Service's ranges have no free %s address. Add a range or delete a Service.", family)
 	case !inRange:
 		return a, refusal("AddressNotInRange", "%s is outside the ranges that the Service may use. Ask for another address or add a range.", request)
 	case p.machines().Has(request):
 		return a, refusal("AddressInUse", "%s belongs to a node or a server. Ask for another address.", request)
-	case holder != nil:
-		return a, refusal("AddressInUse", "%s belongs to Service %s/%s. Ask for another address.", request, holder.Namespace, holder.Name)
+	case obstacle != "":
+		return a, refusal("AddressInUse", "%s %s", request, obstacle)
 	}
 	return request, failure
 }

@@ -86,6 +86,7 @@ type decision struct {
 	ingress      []corev1.LoadBalancerIngress
 	status       metav1.ConditionStatus
 	reason, text string
+	warning      string // follows the text
 }
 
 func refusal(reason, format string, args ...any) decision {
@@ -93,9 +94,10 @@ func refusal(reason, format string, args ...any) decision {
 }
 
 func (c Config) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) {
-	all := byAge(v, now)
+	all := byRevision(v)
 	addresses := newAddressPool(v, portclaim.Ranges(v, c.Ranges), c.VirtualIP, all)
 	ports := portPool{view: v, reserved: c.Reserved, sites: c.Sites, given: map[lb.Port]portclaim.Claim{}}
+	slices.SortStableFunc(all, func(a, b *corev1.Service) int { return claimedSince(a, now).Compare(claimedSince(b, now)) })
 	for _, svc := range all {
 		condition := meta.FindStatusCondition(svc.Status.Conditions, lb.Condition)
 		var d decision
@@ -103,27 +105,27 @@ func (c Config) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) 
 		case condition == nil && len(svc.Status.LoadBalancer.Ingress) > 0, condition != nil && condition.Status == metav1.ConditionUnknown:
 			continue
 		case condition != nil && !lb.Owned(svc):
-			d = decision{svc.Status.LoadBalancer.Ingress, metav1.ConditionUnknown, "OtherController",
-				"Another program has changed the status, so Holt leaves this Service alone. Empty the status to give it back."}
+			d = decision{ingress: svc.Status.LoadBalancer.Ingress, status: metav1.ConditionUnknown, reason: "OtherController",
+				text: "Another program has changed the status, so Holt leaves this Service alone. Empty the status to give it back."}
 		case c.Off || svc.Spec.LoadBalancerClass != nil || slices.Contains(svc.Finalizers, cloudFinalizer):
 		case addresses.serves(svc):
 			d = addresses.assign(svc)
 		default:
 			d = ports.assign(svc, claimedSince(svc, now))
+			if lb.RequestedRange(svc) != lb.NodesRange && cmp.Or(lb.RequestedAddresses(svc), lb.RequestedRange(svc)) != "" {
+				d.warning = fmt.Sprintf(" MetalLB's annotations have no effect until the ConfigMap kube-system/%s has a range.", lb.RangesConfigMap)
+			}
 		}
 		d.write(&p, svc, now)
 	}
 	return p
 }
 
-// byAge returns all load balancers, the oldest claim first.
-func byAge(v fsm.View, now time.Time) []*corev1.Service {
+// byRevision returns all load balancers in the order of their last changes.
+func byRevision(v fsm.View) []*corev1.Service {
 	objects := slices.Collect(v.ByIndex(services, kinds.ByBalancer, kinds.OwnAddress))
 	objects = slices.AppendSeq(objects, v.ByIndex(services, kinds.ByBalancer, kinds.NoOwnAddress))
-	slices.SortFunc(objects, func(a, b *fsm.Object) int {
-		return cmp.Or(claimedSince(a.Value.(*corev1.Service), now).Compare(claimedSince(b.Value.(*corev1.Service), now)),
-			cmp.Compare(a.Revision, b.Revision)) // the times have whole seconds
-	})
+	slices.SortFunc(objects, func(a, b *fsm.Object) int { return cmp.Compare(a.Revision, b.Revision) })
 	all := make([]*corev1.Service, len(objects))
 	for i, o := range objects {
 		all[i] = o.Value.(*corev1.Service)
@@ -144,9 +146,12 @@ func claimedSince(svc *corev1.Service, now time.Time) time.Time {
 
 // write plans the status, if it differs.
 func (d decision) write(p *controllers.Plan, svc *corev1.Service, now time.Time) {
-	c := metav1.Condition{Type: lb.Condition, Status: d.status, Reason: d.reason, Message: lb.Message(d.text, d.ingress),
+	c := metav1.Condition{Type: lb.Condition, Status: d.status, Reason: d.reason, Message: lb.Message(d.text+d.warning, d.ingress),
 		LastTransitionTime: metav1.NewTime(now)}
 	event := corev1.EventTypeNormal
+	if d.warning != "" {
+		event = corev1.EventTypeWarning
+	}
 	switch d.status {
 	case metav1.ConditionFalse:
 		c.LastTransitionTime.Time, event = claimedSince(svc, now), corev1.EventTypeWarning

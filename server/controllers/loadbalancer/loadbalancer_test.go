@@ -111,6 +111,46 @@ func TestAddressesOfRanges(t *testing.T) {
 	w.expect("gateway", "NoRange", "")
 }
 
+func TestAnnotationsOfMetalLB(t *testing.T) {
+	w := newWorld(t, loadbalancer.Config{})
+	w.apply("web", "", "metallb.universe.tf/loadBalancerIPs=192.0.2.20")
+	w.expect("web", onNodes, "MetalLB's annotations have no effect")
+	w.ranges(map[string]string{"default": "192.0.2.10-192.0.2.20", "public": "198.51.100.0/24"})
+	w.expect("web", "AddressAssigned 192.0.2.20", "")
+	w.apply("web", "", "metallb.io/loadBalancerIPs=192.0.2.19")
+	w.expect("web", "AddressAssigned 192.0.2.19", "")
+	w.apply("pooled", "", "metallb.io/address-pool=public")
+	w.expect("pooled", "AddressAssigned 198.51.100.1", "")
+	w.apply("pooled", "", "metallb.io/address-pool=other")
+	w.expect("pooled", "NoRange 198.51.100.1", `"other"`)
+}
+
+func TestSharedAddress(t *testing.T) {
+	const key, shared = "metallb.io/allow-shared-ip=", "loadBalancerIP: 192.0.2.15, "
+	w := newWorld(t, loadbalancer.Config{})
+	w.ranges(map[string]string{"default": "192.0.2.10-192.0.2.20"})
+	w.apply("tcp", shared+"ports: [{port: 53}]", key+"dns")
+	w.apply("udp", shared+"ports: [{port: 53, protocol: UDP}]", key+"dns")
+	w.apply("web", "", key+"dns")
+	w.apply("same-port", shared+"ports: [{port: 53}]", key+"dns")
+	w.apply("other-key", shared+"ports: [{port: 54}]", key+"other")
+	w.apply("no-key", shared+"ports: [{port: 55}]")
+	for _, name := range []string{"tcp", "udp", "web"} {
+		w.expect(name, "AddressAssigned 192.0.2.15", "")
+	}
+	w.expect("same-port", "AddressInUse", "Service default/tcp, which has the port 53/TCP")
+	w.expect("other-key", "AddressInUse", "allow-shared-ip")
+	w.expect("no-key", "AddressInUse", "allow-shared-ip")
+
+	// The Service that was edited gives way, also if it is the oldest.
+	w.apply("tcp", "ports: [{port: 80}]")
+	w.expect("tcp", "AddressInUse", "Service default/web")
+	w.expect("same-port", "AddressAssigned 192.0.2.15", "")
+	w.apply("web", "", key)
+	w.expect("web", "AddressAssigned 192.0.2.10", "")
+	w.expect("udp", "AddressAssigned 192.0.2.15", "")
+}
+
 func TestOlderClaimKeepsAPort(t *testing.T) {
 	w := newWorld(t, loadbalancer.Config{Reserved: portclaim.Reserved{6443}})
 	w.apply("oldest", "ports: [{name: a, port: 81}]")

@@ -1,0 +1,69 @@
+package loadbalancer
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
+)
+
+// holders are the Services that have one address. Several Services have it only if they have the same sharing key,
+// and no port in common.
+type holders struct {
+	first    *corev1.Service
+	key      string
+	services map[*corev1.Service]bool
+	ports    map[lb.Port]*corev1.Service
+}
+
+func portOf(p corev1.ServicePort) lb.Port {
+	return lb.Port{Protocol: cmp.Or(p.Protocol, corev1.ProtocolTCP), Number: p.Port}
+}
+
+// obstacle says why the Service cannot have the address, or returns "". h may be nil.
+func (h *holders) obstacle(svc *corev1.Service) string {
+	switch {
+	case h == nil || h.services[svc]:
+		return ""
+	case h.key == "" || h.key != lb.SharingKey(svc):
+		return fmt.Sprintf("belongs to Service %s/%s. Ask for another address, or give both Services the same metallb.io/allow-shared-ip.",
+			h.first.Namespace, h.first.Name)
+	}
+	for _, p := range svc.Spec.Ports {
+		if other := h.ports[portOf(p)]; other != nil {
+			return fmt.Sprintf("is shared with Service %s/%s, which has the port %s. Ask for another address or port.", other.Namespace, other.Name, portOf(p))
+		}
+	}
+	return ""
+}
+
+// hold gives the address to the Service, unless there is an obstacle.
+func (p *addressPool) hold(a netip.Addr, svc *corev1.Service, key string) {
+	h := p.holders[a]
+	if h == nil {
+		h = &holders{first: svc, key: key, services: map[*corev1.Service]bool{}, ports: map[lb.Port]*corev1.Service{}}
+		if p.holders[a] = h; key != "" {
+			p.shared[key] = append(p.shared[key], a)
+		}
+	} else if h.obstacle(svc) != "" {
+		return
+	}
+	h.services[svc] = true
+	for _, port := range svc.Spec.Ports {
+		h.ports[portOf(port)] = svc
+	}
+}
+
+// toShare returns an address of the ranges that the Service can share, or the zero address.
+func (p *addressPool) toShare(svc *corev1.Service, ranges []lb.Range) netip.Addr {
+	for _, a := range p.shared[lb.SharingKey(svc)] {
+		if p.holders[a].obstacle(svc) == "" && slices.ContainsFunc(ranges, func(r lb.Range) bool { return r.Contains(a) }) {
+			return a
+		}
+	}
+	return netip.Addr{}
+}
