@@ -27,6 +27,7 @@ func pod(l *List, annotations map[string]string, spec *corev1.PodSpec, root *fie
 	}
 	scheduling(l, spec, path)
 	podAnnotations(l, annotations, spec, root)
+	ignoredInPod(l, annotations, spec, root)
 	for i := range spec.Volumes {
 		podVolume(l, &spec.Volumes[i], path.Child("volumes").Index(i))
 	}

@@ -17,6 +17,7 @@ const (
 func PersistentVolume(l *List, v *corev1.PersistentVolume) {
 	path := field.NewPath("spec")
 	volumeTypes(l, podspec.SourceNames(&v.Spec.PersistentVolumeSource), path)
+	ignoredInVolume(l, v)
 	l.annotation(nil, v.Annotations, classAnnotation, useClassName)
 	l.annotation(nil, v.Annotations, "volume.beta.kubernetes.io/mount-options", `deprecated since v1.31; use "mountOptions" attribute instead`)
 	l.addIf(v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRecycle, "spec.persistentVolumeReclaimPolicy: "+
