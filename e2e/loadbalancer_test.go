@@ -67,7 +67,10 @@ kind: Service
 metadata: {name: shared, annotations: {metallb.io/allow-shared-ip: web}}
 spec: {type: LoadBalancer, ipFamilyPolicy: RequireDualStack, selector: {app: web}, ports: [{port: 81, targetPort: 8080}]}`)
 	for _, ip := range ips {
-		b.awaitDialError(t, ip, "81", func(err error) bool { return err == nil })
+		testkit.Must(t, harness.Await(within(t, bound), "the second Service answers at "+ip, func(ctx context.Context) error {
+			_, err := harness.Ask(ctx, "http://"+net.JoinHostPort(ip, "81"))
+			return err
+		}))
 	}
 	kubectl(t, b.cluster, "delete", "service", "shared")
 
