@@ -98,7 +98,9 @@ func TestMistakes(t *testing.T) {
 		{"server --config " + file("unknown", "nonsense: 1\n"), `"nonsense" is not a setting: see holt server --help`},
 		{"server --config " + file("itself", "config: x\n"), "is not a setting"},
 		{"server --config " + file("twice", "port: 1\nport: 2\n"), "port"},
-		{"server --config " + file("bad", "port: x\n"), "port"},
+		{"server --config " + file("bad", "port: x\n"), "port: it must be a whole number"},
+		{"server --config " + file("unit", "snapshot-interval: 60\n"), "snapshot-interval: it must be a duration with its unit"},
+		{"server --config " + file("documents", "port: 1\n---\nname: a\n"), "line 2: a second document"},
 		{"server --config " + file("null", "name:\n"), "name: it has no value"},
 		{"server --config " + file("map", "name: {a: b}\n"), "it must be a text"},
 		{"server --config " + file("list", "- a\n"), "--config"},
@@ -136,7 +138,8 @@ func TestMistakes(t *testing.T) {
 
 func TestConfigFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.yaml")
-	text := "name: from-file\nport: 7000\njoin: [https://a:1, b]\nunreachable-seconds: 1000000\nlog-level: warn\n"
+	text := "name: from-file\nport: 7000\njoin: [https://a:1, b]\nunreachable-seconds: 1000000\nlog-level: warn\n" +
+		"oidc-client-id: 123456789012345678901\ntoken: 0123456\noidc-groups-prefix: no\nagent: yes\nsites: off\nsnapshot-keep: 010\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +151,8 @@ func TestConfigFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for flag, want := range map[string]string{"name": "from-flag", "port": "7000", "unreachable-seconds": "1000000",
-		"log-level": "warn", "bind": ""} {
+		"log-level": "warn", "bind": "", "oidc-client-id": "123456789012345678901", "token": "0123456", "oidc-groups-prefix": "no",
+		"agent": "true", "sites": "false", "snapshot-keep": "10"} {
 		if got := cmd.Flags().Lookup(flag).Value.String(); got != want {
 			t.Errorf("%s is %q, not %q", flag, got, want)
 		}

@@ -5,13 +5,17 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
-	"sigs.k8s.io/yaml"
+	"github.com/spf13/pflag"
+
+	"github.com/holt-project/holt/internal/yamlfile"
 )
 
 // load takes flags that were not given from the configuration file, and checks what all nodes need.
@@ -38,10 +42,10 @@ func fromFile(cmd *cobra.Command, path string) error {
 		return fmt.Errorf("--config: %w", err)
 	}
 	var values map[string]any
-	if err := yaml.UnmarshalStrict(data, &values); err != nil {
+	if err := yamlfile.Unmarshal(data, &values); err != nil {
 		return fmt.Errorf("--config %s: %w", path, err)
 	}
-	for key, value := range values {
+	for _, key := range slices.Sorted(maps.Keys(values)) {
 		f := cmd.Flags().Lookup(key)
 		if f == nil || key == "config" {
 			return fmt.Errorf("--config %s: %q is not a setting: see %s --help", path, key, cmd.CommandPath())
@@ -49,15 +53,40 @@ func fromFile(cmd *cobra.Command, path string) error {
 		if f.Changed {
 			continue
 		}
-		given, err := text(value)
+		given, err := text(values[key])
 		if err == nil {
-			err = cmd.Flags().Set(key, given)
+			err = setFlag(f, given)
 		}
 		if err != nil {
 			return fmt.Errorf("--config %s: %s: %w", path, key, err)
 		}
 	}
 	return nil
+}
+
+// setFlag takes YAML's spellings of booleans and numbers. It explains the types whose own errors are in Go's words.
+func setFlag(f *pflag.Flag, given string) error {
+	want := ""
+	switch kind := f.Value.Type(); {
+	case kind == "bool":
+		want = "true or false"
+		if value, ok := yamlfile.Bool(given); ok {
+			given = strconv.FormatBool(value)
+		}
+	case kind == "duration":
+		want = "a duration with its unit, such as 90s or 1h30m"
+	case strings.HasPrefix(kind, "int"), strings.HasPrefix(kind, "uint"):
+		want = "a whole number in the range of this setting"
+		if number, err := strconv.ParseFloat(given, 64); err == nil { // so 010 is ten, and 1e3 a thousand
+			given = strconv.FormatFloat(number, 'f', -1, 64)
+		}
+	}
+	err := f.Value.Set(given)
+	if err != nil && want != "" {
+		return errors.New("it must be " + want)
+	}
+	f.Changed = err == nil
+	return err
 }
 
 // text is a value as it would be written in a flag.

@@ -15,9 +15,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
-	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/yamlfile"
 )
 
 // maxFile bounds a manifest, in bytes, as the API bounds a request.
@@ -44,14 +44,15 @@ func Read(dir, node string) ([]*corev1.Pod, error) {
 			continue
 		}
 		pod, err := readFile(path, node)
-		if err == nil && slices.ContainsFunc(all, func(p *corev1.Pod) bool { return fullName(p) == fullName(pod) || p.UID == pod.UID }) {
-			err = errors.New("another file has a pod of that name or UID")
+		if pod != nil && slices.ContainsFunc(all, func(p *corev1.Pod) bool { return fullName(p) == fullName(pod) || p.UID == pod.UID }) {
+			pod, err = nil, errors.New("another file has a pod of that name or UID")
 		}
 		if err != nil {
 			errs = errors.Join(errs, fmt.Errorf("static pods: %s: %w", path, err))
-			continue
 		}
-		all = append(all, pod)
+		if pod != nil {
+			all = append(all, pod)
+		}
 	}
 	return all, errs
 }
@@ -60,6 +61,7 @@ func fullName(p *corev1.Pod) types.NamespacedName {
 	return types.NamespacedName{Namespace: p.Namespace, Name: p.Name}
 }
 
+// readFile returns the first pod of several beside an error. The kubelet runs that pod too.
 func readFile(path, node string) (*corev1.Pod, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -74,8 +76,9 @@ func readFile(path, node string) (*corev1.Pod, error) {
 		return nil, fmt.Errorf("it has more than %d bytes", maxFile)
 	}
 	pod := &corev1.Pod{}
-	if err := yaml.UnmarshalStrict(data, pod); err != nil {
-		return nil, err
+	unread := yamlfile.Unmarshal(data, pod)
+	if unread != nil && !errors.Is(unread, yamlfile.ErrFurtherDocument) {
+		return nil, unread
 	}
 	if pod.Kind != "Pod" || pod.APIVersion != "v1" {
 		return nil, fmt.Errorf("it is a %q of %q, not a Pod of v1", pod.Kind, pod.APIVersion)
@@ -84,7 +87,10 @@ func readFile(path, node string) (*corev1.Pod, error) {
 		return nil, fmt.Errorf("static pods may not reference %s", what)
 	}
 	complete(pod, data, path, node)
-	return pod, check(pod)
+	if err := check(pod); err != nil {
+		return nil, err
+	}
+	return pod, unread
 }
 
 // complete gives the pod its identity and the API's defaults. The UID hashes the file's bytes and not the defaulted spec, so

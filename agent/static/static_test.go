@@ -299,6 +299,16 @@ func TestWhatIsNoStaticPod(t *testing.T) {
 	}
 }
 
+func TestValuesStayAsTypedAndASecondDocumentIsReported(t *testing.T) {
+	dir := t.TempDir()
+	text := strings.Replace(web, "image: i:1", "image: i:1, args: [0123456, no, 1.10]", 1) + "\n---\n" + web
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "a"), []byte(text), 0o600))
+	pods, err := static.Read(dir, "n")
+	if len(pods) != 1 || strings.Join(pods[0].Spec.Containers[0].Args, " ") != "0123456 no 1.10" || err == nil || !strings.Contains(err.Error(), "second document") {
+		t.Errorf("pods %v, %v", pods, err)
+	}
+}
+
 // The node tells pods apart by their UIDs, and a copied file has that of the other.
 func TestOfTwoPodsWithOneUIDTheSecondIsTold(t *testing.T) {
 	dir := t.TempDir()

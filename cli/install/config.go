@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/yamlfile"
 )
 
 const tokenFile = "/etc/holt/token"
@@ -30,7 +31,8 @@ type Service struct {
 
 // RunsPods reports whether the service has an agent.
 func (s Service) RunsPods() bool {
-	return s.Role == pki.RoleAgent || fmt.Sprint(s.Config["agent"]) == "true"
+	agent, _ := yamlfile.Bool(fmt.Sprint(s.Config["agent"]))
+	return s.Role == pki.RoleAgent || agent
 }
 
 func (s Service) unit() string { return "holt@" + s.Role }
@@ -56,7 +58,7 @@ func (i *Installer) configured(ctx context.Context) ([]Service, error) {
 		}
 		s := Service{Role: role}
 		if err == nil {
-			err = yaml.UnmarshalStrict(content, &s.Config)
+			err = yamlfile.Unmarshal(content, &s.Config)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", configFile(role), err)

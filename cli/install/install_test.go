@@ -121,6 +121,15 @@ func TestInstallRepeatsAndItsRecordUndoesIt(t *testing.T) {
 	m.equal(fresh, m.files())
 }
 
+func TestARewrittenConfigurationKeepsItsValues(t *testing.T) {
+	m := newMachine(t)
+	m.install("holt@server")
+	m.put(configFile("server"), "agent: true\nname: 007\noidc-client-id: 123456789012345678901\nport: 7000\n")
+	m.Settings = map[string]any{"virtual-ip": "10.0.0.10"}
+	m.install("holt@server")
+	m.equal("agent: true\nname: \"007\"\noidc-client-id: \"123456789012345678901\"\nport: 7000\nvirtual-ip: 10.0.0.10\n", m.files()[configFile("server")])
+}
+
 func TestOnlyRootReadsTheToken(t *testing.T) {
 	utf16 := "\xff\xfe" + strings.Join(strings.Split(agentToken+"\r\n", ""), "\x00") + "\x00"
 	for _, saved := range []string{"\xef\xbb\xbf" + agentToken + "\r\n", utf16} {

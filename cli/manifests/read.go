@@ -14,6 +14,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 	"k8s.io/apimachinery/pkg/util/yaml"
+
+	"github.com/holt-project/holt/internal/yamlfile"
 )
 
 // Read returns the objects of the paths as JSON. The path "-" is stdin. limit bounds the bytes of all files together.
@@ -67,6 +69,9 @@ func (r *reader) file(name string, in io.Reader) error {
 	if r.left -= int64(len(data)); r.left < 0 {
 		return fmt.Errorf("%s: the manifests are too large: name fewer files", name)
 	}
+	if bytes.Contains(data, []byte("\r---")) {
+		return fmt.Errorf("%s: its lines end with CR alone, so kubectl reads only its first document: save it with LF or CRLF", name)
+	}
 	documents := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(data), 4096)
 	for n := 1; ; n++ {
 		var raw json.RawMessage
@@ -77,7 +82,7 @@ func (r *reader) file(name string, in io.Reader) error {
 			err = r.add(raw)
 		}
 		if err != nil {
-			return fmt.Errorf("%s, document %d: %w", name, n, err)
+			return fmt.Errorf("%s, document %d: %w", name, n, yamlfile.Explain(err))
 		}
 	}
 }

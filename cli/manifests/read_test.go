@@ -32,7 +32,8 @@ func TestFoldersListsAndEncodings(t *testing.T) {
 }
 
 func TestBadInput(t *testing.T) {
-	for text, want := range map[string]string{"": "no objects", "a: b": "needs an apiVersion", "a: [": "document 1", strings.Repeat("#", 101): "too large"} {
+	for text, want := range map[string]string{"": "no objects", "a: b": "needs an apiVersion", "a: [": "document 1",
+		"apiVersion: v1\rkind: A\r---\rapiVersion: v1\rkind: B\r": "CR alone", "a:\n\tb: c": "instead of tabs", strings.Repeat("#", 101): "too large"} {
 		if _, err := Read([]string{"-"}, false, strings.NewReader(text), 100); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)
 		}

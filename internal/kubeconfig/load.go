@@ -15,7 +15,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
-	"sigs.k8s.io/yaml"
+
+	"github.com/holt-project/holt/internal/yamlfile"
 )
 
 // maxFile bounds a file and the output of a plug-in, in bytes.
@@ -84,7 +85,7 @@ func merge(paths string) (all v1.Config, err error) {
 func readConfig(file string) (c v1.Config, err error) {
 	data, err := readText(file)
 	if err == nil {
-		err = yaml.Unmarshal(data, &c)
+		err = yamlfile.UnmarshalShared(data, &c)
 	}
 	if err != nil {
 		return c, err

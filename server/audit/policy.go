@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/internal/yamlfile"
 	"github.com/holt-project/holt/server/auth"
 )
 
@@ -77,7 +77,7 @@ func Load(path string) (*Policy, error) {
 // Parse reads and checks a policy.
 func Parse(data []byte) (*Policy, error) {
 	var p Policy
-	if err := yaml.UnmarshalStrict(data, &p); err != nil {
+	if err := yamlfile.Unmarshal(data, &p); err != nil {
 		return nil, err
 	}
 	if p.APIVersion != apiVersion || p.Kind != kindPolicy {

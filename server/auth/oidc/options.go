@@ -13,7 +13,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"k8s.io/apiserver/pkg/apis/apiserver"
 	apiserverv1 "k8s.io/apiserver/pkg/apis/apiserver/v1"
-	"sigs.k8s.io/yaml"
+
+	"github.com/holt-project/holt/internal/yamlfile"
 )
 
 // maxDocument bounds a file, and an answer of an issuer, in bytes.
@@ -113,7 +114,7 @@ func fromFile(path string) (*apiserver.AuthenticationConfiguration, error) {
 		return nil, err
 	}
 	var file apiserverv1.AuthenticationConfiguration
-	if err := yaml.UnmarshalStrict(data, &file); err != nil {
+	if err := yamlfile.Unmarshal(data, &file); err != nil {
 		return nil, err
 	}
 	const v1 = "apiserver.config.k8s.io/v1" // the earlier versions have the same fields
