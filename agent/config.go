@@ -117,7 +117,7 @@ func (c *Config) validate() error {
 		errs = errors.Join(errs, fmt.Errorf("--image-gc-low-threshold %d must be below --image-gc-high-threshold %d, both from 1 to 100",
 			c.ImageGCLow, c.ImageGCHigh))
 	}
-	if err := image.CheckRegistries(c.Registries); err != nil {
+	if _, err := image.CheckRegistries(c.Registries); err != nil {
 		errs = errors.Join(errs, fmt.Errorf("--registries: %w", err))
 	}
 	_, err := c.Eviction.Thresholds()

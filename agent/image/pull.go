@@ -57,6 +57,11 @@ func (s *Store) pull(ctx context.Context, full string, auth Auth, p *progress) (
 	if err != nil {
 		return Image{}, err
 	}
+	for _, warning := range registries.warnings {
+		if _, logged := s.warned.LoadOrStore(warning, true); !logged {
+			s.log.Warn("an entry of the registries has no effect", "file", s.opts.Registries, "entry", warning)
+		}
+	}
 	endpoints, err := registries.endpoints(ref, auth)
 	if err != nil {
 		return Image{}, err

@@ -12,6 +12,7 @@ import (
 const (
 	hubServed = "index.docker.io"
 	hubName   = "docker.io"
+	hubAlias  = "registry-1.docker.io" // containerd's host for it
 )
 
 var bareID = regexp.MustCompile(`^(sha256:)?([0-9a-f]{64})$`)

@@ -1,12 +1,15 @@
 package image
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"net"
 	"net/url"
 	"os"
 	"regexp"
@@ -15,7 +18,8 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
-	"sigs.k8s.io/yaml"
+
+	"github.com/holt-project/holt/internal/yamlfile"
 )
 
 // anyRegistry is the key of what holds for registries without an entry of their own.
@@ -28,6 +32,10 @@ type registries struct {
 	Mirrors map[string]mirror `json:"mirrors"`
 	// Configs are by the host that is asked: a mirror has its own entry.
 	Configs map[string]hostConfig `json:"configs"`
+	// Auths is containerd's deprecated form of credentials, which k3s accepts. It only gives a warning.
+	Auths map[string]any `json:"auths"`
+
+	warnings []string
 }
 
 // mirror says where to look for a registry's images before asking itself.
@@ -56,11 +64,15 @@ type hostConfig struct {
 	tls *tls.Config // of TLS, once it is read
 }
 
-// CheckRegistries tells what is wrong with a registries.yaml and the files that it names. One that does not exist is
-// fine.
-func CheckRegistries(path string) error {
-	_, err := readRegistries(path)
-	return err
+// CheckRegistries tells what is wrong with a registries.yaml and the files that it names. The warnings name entries that
+// have no effect. A file that does not exist is fine.
+func CheckRegistries(path string) (warnings []string, err error) {
+	r, err := readRegistries(path)
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(r.warnings)
+	return r.warnings, nil
 }
 
 // readRegistries reads the file; without one, or without a path, there are no mirrors and no credentials.
@@ -88,21 +100,68 @@ func readRegistries(path string) (*registries, error) {
 // parseRegistries refuses what it does not know: a misspelt key would silently send a pull to the wrong place.
 func parseRegistries(data []byte) (*registries, error) {
 	r := &registries{}
-	if err := yaml.UnmarshalStrict(data, r); err != nil {
-		text := strings.TrimPrefix(err.Error(), "error unmarshaling JSON: while decoding JSON: ")
-		return nil, errors.New(strings.TrimPrefix(strings.TrimPrefix(text, "error converting YAML to JSON: "), "json: "))
+	if err := yamlfile.Unmarshal(data, r); err != nil {
+		return nil, err
 	}
 	for host, m := range r.Mirrors {
 		if err := checkMirror(host, m); err != nil {
 			return nil, fmt.Errorf("mirrors: %q: %w", host, err)
 		}
+		if len(m.Endpoints) == 0 {
+			r.warn("mirrors: %q has no endpoint, so its images come from the registry itself; Holt has no embedded mirror", host)
+		}
 	}
+	r.Mirrors = byHost(r.Mirrors, hubName, func(key, winner string, _ *mirror, _ mirror) {
+		r.warn("mirrors: %q is not used, because %q names the same registry", key, winner)
+	})
 	for host, c := range r.Configs {
-		if err := checkHostConfig(host, c); err != nil {
+		if err := r.checkHostConfig(host, c); err != nil {
 			return nil, fmt.Errorf("configs: %q: %w", host, err)
 		}
 	}
+	r.Configs = byHost(r.Configs, hubAlias, func(key, winner string, kept *hostConfig, c hostConfig) {
+		if c.Auth != nil && kept.Auth != nil && *c.Auth != *kept.Auth || c.TLS != nil && kept.TLS != nil && *c.TLS != *kept.TLS {
+			r.warn("configs: %q gives way to %q, which names the same host", key, winner)
+		}
+		kept.Auth, kept.TLS = cmp.Or(kept.Auth, c.Auth), cmp.Or(kept.TLS, c.TLS)
+	})
+	for host := range r.Auths {
+		r.warn("auths: %q is not used; move it to configs, below the key auth", host)
+	}
 	return r, nil
+}
+
+func (r *registries) warn(format string, args ...any) {
+	r.warnings = append(r.warnings, fmt.Sprintf(format, args...))
+}
+
+// hostKey gives all spellings of a host one key. A key of configs may be a URL, as in k3s' manual.
+func hostKey(host string) string {
+	if u, err := url.Parse(host); err == nil && strings.Contains(host, "://") && u.User == nil {
+		host = u.Host
+	}
+	if host = strings.ToLower(host); host == hubServed || host == hubAlias {
+		return hubName
+	}
+	return host
+}
+
+// byHost indexes the entries by hostKey. Of several spellings the preferred one wins, then the plain one. The function
+// repeated gets each further entry.
+func byHost[T any](entries map[string]T, preferred string, repeated func(key, winner string, kept *T, entry T)) map[string]T {
+	rank := func(key string) int { return slices.Index([]string{hostKey(key), preferred}, key) }
+	out, winners := map[string]T{}, map[string]string{}
+	for _, key := range slices.SortedFunc(maps.Keys(entries), func(a, b string) int { return cmp.Or(rank(b)-rank(a), cmp.Compare(a, b)) }) {
+		host := hostKey(key)
+		kept, found := out[host]
+		if found {
+			repeated(key, winners[host], &kept, entries[key])
+		} else {
+			kept, winners[host] = entries[key], key
+		}
+		out[host] = kept
+	}
+	return out
 }
 
 func checkMirror(host string, m mirror) error {
@@ -122,9 +181,17 @@ func checkMirror(host string, m mirror) error {
 	return nil
 }
 
-func checkHostConfig(host string, c hostConfig) error {
-	if err := checkHost(host); err != nil {
+func (r *registries) checkHostConfig(host string, c hostConfig) error {
+	if err := checkHost(hostKey(host)); err != nil {
 		return err
+	}
+	if a := c.Auth; a != nil && a.Username != "" && a.Password == "" && a.Auth == "" && a.IdentityToken == "" {
+		r.warn("configs: %q has a username and no password; put a password that begins with # in quotes", host)
+	} else if a != nil && a.Username != "" && a.Password != "" && a.Auth != "" {
+		r.warn("configs: %q has both a password and auth; auth is not used", host)
+	}
+	if host != anyRegistry && strings.Contains(host, anyRegistry) {
+		r.warn("configs: %q matches no host; only * alone is a wildcard", host)
 	}
 	if t := c.TLS; t != nil && (t.CertFile == "") != (t.KeyFile == "") {
 		return errors.New("tls: cert_file and key_file need each other")
@@ -157,7 +224,9 @@ func (r *registries) readFiles() error {
 			if err != nil {
 				return fmt.Errorf("configs: %q: tls: ca_file: %w", host, err)
 			}
-			c.tls.RootCAs = x509.NewCertPool()
+			if c.tls.RootCAs, err = x509.SystemCertPool(); err != nil { // containerd adds to the machine's roots too
+				c.tls.RootCAs = x509.NewCertPool()
+			}
 			if !c.tls.RootCAs.AppendCertsFromPEM(pem) {
 				return fmt.Errorf("configs: %q: tls: ca_file: %s has no certificate in PEM form", host, c.TLS.CAFile)
 			}
@@ -176,10 +245,7 @@ func (r *registries) readFiles() error {
 
 // config is that of a host, or what holds for all others.
 func (r *registries) config(host string) hostConfig {
-	if host == hubServed {
-		host = hubName
-	}
-	if c, ok := r.Configs[host]; ok {
+	if c, ok := r.Configs[hostKey(host)]; ok {
 		return c
 	}
 	return r.Configs[anyRegistry]
@@ -198,7 +264,9 @@ func (c hostConfig) credentials() (Auth, error) {
 	if err != nil || !ok {
 		return Auth{}, errors.New("auth must be the base64 form of USERNAME:PASSWORD")
 	}
-	out.Username, out.Password = user, password
+	if out.Username == "" || out.Password == "" { // containerd prefers the username
+		out.Username, out.Password = user, password
+	}
 	return out, nil
 }
 
@@ -211,12 +279,13 @@ type endpoint struct {
 	mirror     bool
 }
 
-// parseEndpoint reads a mirror's URL as k3s does: without a scheme it is https, or http on this machine itself, and
-// without a path /v2.
+// parseEndpoint reads a mirror's URL as k3s does: without a scheme it is https, or http on this machine itself
+// unless the port is 443. Without a path it is /v2.
 func parseEndpoint(text string) (*url.URL, error) {
 	if !strings.Contains(text, "://") {
 		scheme := "https://"
-		if isLoopback(strings.SplitN(text, "/", 2)[0]) {
+		host, _, _ := strings.Cut(text, "/")
+		if _, port, _ := net.SplitHostPort(host); isLoopback(host) && port != "443" {
 			scheme = "http://"
 		}
 		text = scheme + text
@@ -248,11 +317,7 @@ func parseEndpoint(text string) (*url.URL, error) {
 func (r *registries) endpoints(ref name.Reference, auth Auth) ([]endpoint, error) {
 	repo := ref.Context()
 	host := repo.RegistryStr()
-	key := host
-	if key == hubServed {
-		key = hubName
-	}
-	m, ok := r.Mirrors[key]
+	m, ok := r.Mirrors[hostKey(host)]
 	if !ok {
 		m = r.Mirrors[anyRegistry]
 	}
@@ -263,7 +328,7 @@ func (r *registries) endpoints(ref name.Reference, auth Auth) ([]endpoint, error
 		if err != nil {
 			return nil, err
 		}
-		e := endpoint{url: u, repository: m.rewrite(repo.RepositoryStr()), mirror: u.Host != host}
+		e := endpoint{url: u, repository: m.rewrite(repo.RepositoryStr()), mirror: hostKey(u.Host) != hostKey(host)}
 		if below, ok := strings.CutPrefix(u.Path, "/v2/"); ok { // the token service needs it as part of the name
 			u.Path, e.repository = "/v2", below+"/"+e.repository
 		}

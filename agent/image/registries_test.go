@@ -34,9 +34,10 @@ func TestWhatIsWrongWithRegistriesIsNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"mirrors: {docker.io: {endpont: [x]}}":                                `endpont`,
 		"mirror: {}":                                                          `mirror`,
-		"mirrors: {a.b: {endpoint: x}}":                                       `endpoint`,
+		"mirrors: {a.b: {endpoint: x}}":                                       `mirrors.a.b.endpoint: it must be a list`,
 		"mirrors:\n  a.b: {}\n  a.b: {}":                                      `line 3`,
 		"mirrors: [":                                                          `line 1`,
+		"configs: {a.b: {auth: {password: !x }}}":                             `in quotes`,
 		"mirrors: {'https://a.b': {}}":                                        `https://a.b`,
 		"mirrors: {a.b: {endpoint: ['ftp://x']}}":                             `ftp://x`,
 		"mirrors: {a.b: {endpoint: ['https://user:pw@x']}}":                   `credentials belong in configs`,
@@ -49,15 +50,31 @@ func TestWhatIsWrongWithRegistriesIsNamed(t *testing.T) {
 		"configs: {a.b: {tls: {cert_file: /etc/passwd, key_file: /no/such}}}": `/no/such`,
 	} {
 		path := registriesFile(t, text)
-		if err := image.CheckRegistries(path); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path) {
+		if _, err := image.CheckRegistries(path); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), path) {
 			t.Errorf("%s\ngives %v, want the file and %q", text, err, want)
 		}
 	}
 	good := "mirrors:\n  docker.io:\n    endpoint: [https://a.b, c.d:5000, http://e.f/v2/proxy]\n    rewrite: {'^library/(.*)': 'hub/$1'}\n" +
 		"  \"*\":\n    endpoint: [https://g.h]\nconfigs:\n  a.b:\n    auth: {username: u, password: p}\n    tls: {insecure_skip_verify: true}\n"
 	for _, path := range []string{registriesFile(t, good), registriesFile(t, ""), "/no/such/registries.yaml", ""} {
-		if err := image.CheckRegistries(path); err != nil {
+		if _, err := image.CheckRegistries(path); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+func TestEntriesWithoutEffectGetAWarning(t *testing.T) {
+	for text, want := range map[string]string{
+		"mirrors:\n  '*':":                                                                       "no embedded mirror",
+		"auths: {a.b: {username: u, password: p}}":                                               "move it to configs",
+		"configs: {'*.a.b': {}}":                                                                 "matches no host",
+		"configs: {a.b: {auth: {username: u, password: #p\n}}}":                                  "no password",
+		"configs: {a.b: {auth: {username: u, password: p, auth: YTpi}}}":                         "auth is not used",
+		"mirrors: {index.docker.io: {endpoint: [a.b]}, docker.io: {endpoint: [c.d]}}":            `"index.docker.io" is not used`,
+		"configs: {docker.io: {auth: {auth: YTpi}}, registry-1.docker.io: {auth: {auth: Yzpk}}}": `"docker.io" gives way`,
+	} {
+		if warnings, err := image.CheckRegistries(registriesFile(t, text)); err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], want) {
+			t.Errorf("%s\ngives %q and %v, want %q", text, warnings, err, want)
 		}
 	}
 }
@@ -302,7 +319,7 @@ func FuzzRegistries(f *testing.F) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := image.CheckRegistries(path); err != nil && !strings.Contains(err.Error(), path) {
+		if _, err := image.CheckRegistries(path); err != nil && !strings.Contains(err.Error(), path) {
 			t.Errorf("an error that does not name the file: %v", err)
 		}
 	})

@@ -92,6 +92,7 @@ type Store struct {
 	pulls     *pulls
 	places    chan struct{} // one is taken for each layer at work
 	importing sync.Mutex    // serializes imports, and guards imports.json
+	warned    sync.Map      // the warnings about registries.yaml that are in the log
 }
 
 // Open takes the folder dir, making it if need be, and sweeps what a crash may have left there. It fails if

@@ -31,7 +31,7 @@ type gate struct {
 var errRefused = errors.New("refused")
 
 func newGate(e endpoint, upstream string, r *registries, o Options) *gate {
-	return &gate{endpoint: e, upstream: upstream, registries: r, opts: o, transports: map[string]*http.Transport{}}
+	return &gate{endpoint: e, upstream: hostKey(upstream), registries: r, opts: o, transports: map[string]*http.Transport{}}
 }
 
 func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {

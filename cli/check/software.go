@@ -25,12 +25,23 @@ func configuration(c *checker) {
 		wellFormed(c, r, netip.ParsePrefix, "a range such as 10.42.0.0/16", "cluster-cidr", "service-cidr")
 		wellFormed(c, r, netip.ParseAddr, "an IP address of this machine", "bind", "node-ip")
 	}
-	if err := image.CheckRegistries(c.machine.Agent.Settings["registries"]); c.agent && err != nil {
-		c.add(Failure, err.Error(), "correct the file of registries; see docs/workloads/images.md")
+	if c.agent {
+		registries(c)
 	}
 	name := cmp.Or(c.machine.Agent.Settings["name"], c.machine.Server.Settings["name"], strings.ToLower(c.read("/proc/sys/kernel/hostname")))
 	if len(validation.IsDNS1123Subdomain(name)) > 0 || strings.HasPrefix(name, "localhost") {
 		c.add(Warning, fmt.Sprintf("the name %q is not valid or not unique", name), "give --name with lower-case letters, digits and hyphens")
+	}
+}
+
+func registries(c *checker) {
+	const advice = "correct the file of registries; see docs/workloads/images.md"
+	warnings, err := image.CheckRegistries(c.machine.Agent.Settings["registries"])
+	if err != nil {
+		c.add(Failure, err.Error(), advice)
+	}
+	for _, warning := range warnings {
+		c.add(Warning, "registries: "+warning, advice)
 	}
 }
 
