@@ -3,7 +3,9 @@ package acme
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	acmez "github.com/mholt/acmez/v3/acme"
 
@@ -11,46 +13,85 @@ import (
 	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
+// retryGrace is the time for a CA that reports an error and goes on validating.
+const retryGrace = 30 * time.Second
+
+// openChallenges are the challenges that the CA was asked to validate.
+type openChallenges struct {
+	since time.Time
+	types map[string]string // by the URL of the authorization
+}
+
 // answerChallenges gives the order's challenges to all serving nodes, and then asks the CA to validate them.
-func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) error {
+func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open openChallenges, err error) {
+	open.types = map[string]string{}
 	var answers []acmechallenge.Challenge
 	var pending []acmez.Challenge
 	for _, url := range order.Authorizations {
 		authz, err := a.issuer.client.GetAuthorization(ctx, a.account, url)
 		if err != nil {
-			return err
+			return open, err
 		}
 		if authz.Status != acmez.StatusPending {
 			continue
 		}
 		c, ok := a.choose(authz.Challenges)
 		if !ok || !slices.Contains(a.hosts, authz.Identifier.Value) {
-			return lostOrder{obstacle{"Refused", fmt.Sprintf("The CA offers no usable challenge for %s.", shorten(authz.Identifier.Value))}}
+			return open, lostOrder{obstacle{"Refused", fmt.Sprintf("The CA offers no usable challenge for %s.", shorten(authz.Identifier.Value))}}
 		}
+		open.types[url] = c.Type
 		answers = append(answers, acmechallenge.Challenge{Type: c.Type, Host: authz.Identifier.Value, KeyAuthorization: c.KeyAuthorization})
 		if c.Status == acmez.StatusPending {
 			pending = append(pending, c)
 		}
 	}
 	if len(answers) == 0 {
-		return nil
+		return open, nil
 	}
 	if err := a.publisher.publish(ctx, acmestate.RecordKey(a.record.Namespace, a.record.Secret).Name, answers); err != nil {
-		return err
+		return open, err
 	}
 	for _, c := range pending {
 		if _, err := a.issuer.client.InitiateChallenge(ctx, a.account, c); err != nil {
-			return err
+			return open, err
 		}
 	}
-	return nil
+	open.since = time.Now()
+	return open, nil
+}
+
+// checkChallenges fails the order if the CA has an error for a challenge, and leaves it open (RFC 8555, 8.2).
+func (a *attempt) checkChallenges(ctx context.Context, open *openChallenges) (failed error) {
+	for _, url := range slices.Sorted(maps.Keys(open.types)) {
+		authz, err := a.issuer.client.GetAuthorization(ctx, a.account, url)
+		if err != nil {
+			return err
+		}
+		for _, c := range authz.Challenges {
+			retrying := c.Status == acmez.StatusProcessing && time.Since(open.since) < retryGrace
+			if c.Type == open.types[url] && c.Error != nil && c.Status != acmez.StatusValid && !retrying {
+				failed = lostOrder{a.validationFailed(authz, c)}
+			}
+		}
+		if authz.Status == acmez.StatusValid {
+			delete(open.types, url)
+		}
+	}
+	return failed
+}
+
+// validationFailed notes the challenge, so that the next order prefers another type.
+func (a *attempt) validationFailed(authz acmez.Authorization, c acmez.Challenge) obstacle {
+	a.record.FailedChallenge = c.Type
+	advice := "Check that the DNS name points to the site's addresses, and that port 80 or 443 is open to the CA."
+	return obstacle{"ValidationFailed", fmt.Sprintf("The CA cannot validate %s: %s. %s", shorten(authz.IdentifierValue()+" by "+c.Type), describe(*c.Error), advice)}
 }
 
 // choose prefers a challenge that the CA is validating already, and then a type that did not fail last.
 func (a *attempt) choose(offered []acmez.Challenge) (best acmez.Challenge, ok bool) {
 	for _, kind := range a.wanted.challenges {
 		for _, c := range offered {
-			if c.Type == kind && c.Status == acmez.StatusProcessing {
+			if c.Type == kind && c.Status == acmez.StatusProcessing && c.Error == nil {
 				return c, true
 			}
 			if c.Type == kind && (!ok || best.Type == a.record.FailedChallenge) {
@@ -76,10 +117,8 @@ func (a *attempt) explainInvalid(ctx context.Context, order acmez.Order) error {
 			return err
 		}
 		for _, c := range authz.Challenges {
-			if c.Error != nil {
-				a.record.FailedChallenge = c.Type
-				why = obstacle{"ValidationFailed", fmt.Sprintf("The CA cannot validate %s: %s. Check that the DNS name points to the site's "+
-					"addresses, and that port 80 or 443 is open to the CA.", shorten(authz.Identifier.Value+" by "+c.Type), describe(*c.Error))}
+			if c.Error != nil && authz.Status != acmez.StatusValid {
+				why = a.validationFailed(authz, c)
 			}
 		}
 	}

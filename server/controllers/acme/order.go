@@ -27,20 +27,23 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 		return err
 	}
 	order, err := a.openOrder(ctx)
+	var open openChallenges
 	for pause, answered, finalized := pollInterval, false, false; err == nil; {
 		switch {
 		case order.Status == acmez.StatusValid:
 			return a.download(ctx, order)
 		case order.Status == acmez.StatusPending && !answered:
-			answered, err = true, a.answerChallenges(ctx, order)
+			open, err = a.answerChallenges(ctx, order)
+			answered = true
 		case order.Status == acmez.StatusReady && !finalized:
 			order, err = a.finalize(ctx, order)
 			finalized = true
 		case slices.Contains([]string{acmez.StatusPending, acmez.StatusReady, acmez.StatusProcessing}, order.Status):
-			if sleep.For(ctx, max(pause, time.Until(a.reply.retryAfter))) {
-				order, err = a.getOrder(ctx)
-			} else {
-				err = ctx.Err()
+			if !sleep.For(ctx, max(pause, time.Until(a.reply.retryAfter))) {
+				return errors.Join(ctx.Err(), obstacle{"CASlow", fmt.Sprintf("The CA answers, but has left the order %s for %s.", order.Status, attemptTimeout)})
+			}
+			if order, err = a.getOrder(ctx); err == nil && order.Status == acmez.StatusPending && pause > pollInterval {
+				err = a.checkChallenges(ctx, &open)
 			}
 			pause = min(2*pause, maxPollInterval)
 		default:

@@ -61,6 +61,41 @@ func TestFailedValidation(t *testing.T) {
 	})
 }
 
+// step-ca leaves a failed challenge pending, with the reason in its field error.
+func TestAnErrorOfAnOpenChallenge(t *testing.T) {
+	f := newFixture(t, acmetest.Options{})
+	tried := map[string]bool{}
+	var both atomic.Bool
+	f.ca.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		challenge := func(kind string) string {
+			problem := ""
+			if tried[kind] {
+				problem = `"error": {"type": "urn:ietf:params:acme:error:connection", "detail": "no route for the test"},`
+			}
+			return fmt.Sprintf(`{%s "type": %q, "status": "pending", "token": "t", "url": "https://%s%s%[2]s"}`, problem, kind, r.Host, acmetest.PathChallenge)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		if kind, ok := strings.CutPrefix(r.URL.Path, acmetest.PathChallenge); ok {
+			tried[kind] = true
+			both.Store(len(tried) == 2)
+			fmt.Fprint(w, challenge(kind))
+			return true
+		}
+		if !strings.HasPrefix(r.URL.Path, acmetest.PathAuthz) {
+			return false
+		}
+		fmt.Fprintf(w, `{"status": "pending", "identifier": {"type": "dns", "value": "a.test"}, "challenges": [%s, %s]}`, challenge("http-01"), challenge("tls-alpn-01"))
+		return true
+	})
+	f.configure()
+	f.c.Create(site("a", "a.test"))
+	f.lead(t.Context())
+	if message := f.awaitReason("a", "ValidationFailed"); !strings.Contains(message, "no route for the test") {
+		t.Errorf("the message is %q", message)
+	}
+	f.await("the other challenge", both.Load)
+}
+
 func TestNoRequestWithoutConsent(t *testing.T) {
 	f := newFixture(t, acmetest.Options{})
 	f.c.Create(site("a", "a.test"))
