@@ -14,10 +14,17 @@ import (
 func ACMESettings() Step {
 	return func(_ context.Context, a *Attributes) error {
 		s, ok := a.Object.(*corev1.Secret)
-		if !ok || s.Namespace != metav1.NamespaceSystem || s.Name != acmestate.SettingsName || s.DeletionTimestamp != nil {
+		if !ok || s.Namespace != metav1.NamespaceSystem || s.DeletionTimestamp != nil {
 			return nil
 		}
-		if _, err := acmestate.ParseSettings(s.Data); err != nil {
+		var err error
+		switch s.Name {
+		case acmestate.SettingsName:
+			_, err = acmestate.ParseSettings(s.Data)
+		case acmestate.DNSName:
+			_, err = acmestate.ParseDNS(s.Data)
+		}
+		if err != nil {
 			return apierrors.NewForbidden(a.Kind.GroupResource(), s.Name, err)
 		}
 		return nil

@@ -17,12 +17,10 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/miekg/dns"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -42,6 +40,8 @@ type Options struct {
 type CA struct {
 	// Roots verify the certificates that the CA issues.
 	Roots *x509.CertPool
+	// Names is the only name server that the CA asks.
+	Names *NameServer
 
 	front   *httptest.Server
 	backend string
@@ -61,7 +61,8 @@ func Start(t testing.TB, o Options) *CA {
 	t.Helper()
 	starting.Lock()
 	defer starting.Unlock()
-	cmd := exec.Command("go", "run", "-race=false", "github.com/holt-project/holt/internal/testkit/acmetest/pebble", "-dns="+serveDNS(t, o.Resolve),
+	names := StartNameServer(t, o.Resolve)
+	cmd := exec.Command("go", "run", "-race=false", "github.com/holt-project/holt/internal/testkit/acmetest/pebble", "-dns="+names.Address,
 		fmt.Sprint("-http-port=", o.HTTPPort), fmt.Sprint("-tls-port=", o.TLSPort), "-eab-key-id="+o.KeyID, "-eab-hmac-key="+o.MACKey)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=10", "PEBBLE_AUTHZREUSE=0")
 	cmd.Stderr = os.Stderr
@@ -77,7 +78,7 @@ func Start(t testing.TB, o Options) *CA {
 	var hello struct{ Address, Root string }
 	must(t, json.NewDecoder(stdout).Decode(&hello))
 
-	ca := &CA{Roots: x509.NewCertPool(), backend: hello.Address, invalid: map[string]bool{}}
+	ca := &CA{Names: names, Roots: x509.NewCertPool(), backend: hello.Address, invalid: map[string]bool{}}
 	ca.Roots.AppendCertsFromPEM([]byte(hello.Root))
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(o.Address, 0).String())
 	must(t, err)
@@ -98,27 +99,6 @@ func (ca *CA) Settings() *corev1.Secret {
 		"email": []byte("ops@example.test"), "accept-terms": []byte("true"), "directory": []byte(ca.front.URL + "/dir"),
 		"ca.crt": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.front.Certificate().Raw}),
 	}}
-}
-
-func serveDNS(t testing.TB, resolve func(string) netip.Addr) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	server := &dns.Server{Listener: listener, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
-		answer := new(dns.Msg).SetReply(query)
-		if q := query.Question[0]; q.Qtype == dns.TypeA {
-			if addr := resolve(strings.TrimSuffix(q.Name, ".")); addr.IsValid() {
-				answer.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: addr.AsSlice()}}
-			}
-		}
-		_ = w.WriteMsg(answer) // a lost answer fails a validation
-	})}
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.ActivateAndServe() }) // until the listener is closed
-	t.Cleanup(func() {
-		must(t, listener.Close())
-		serving.Wait()
-	})
-	return listener.Addr().String()
 }
 
 func selfSigned(t testing.TB, addr netip.Addr) tls.Certificate {

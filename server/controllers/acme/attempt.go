@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -28,6 +29,7 @@ const (
 type attempt struct {
 	issuer    *issuer
 	publisher *publisher
+	txt       *txtRecords
 	wanted    *wanted
 	current   certificate
 	record    acmestate.Record
@@ -36,6 +38,8 @@ type attempt struct {
 
 	account acmez.Account
 	reply   reply
+	// failed are the hosts whose validation has failed.
+	failed []string
 }
 
 // run stores the outcome in the record. It returns an error only if that is impossible.
@@ -113,10 +117,27 @@ func (a *attempt) noteFailure(err error, now time.Time) {
 		f.Refusals, f.Errors = f.Refusals+1, 0
 	}
 	f.Reason, f.Message, f.At, f.RetryAfter = why.reason, why.message, now, time.Time{}
+	f.Hosts = a.failingHosts(err)
 	f.Input, f.Subject = inputHash(a.wanted, s), subjectHash(s.Directory, a.hosts)
 	if a.limited(err) || errors.Is(err, context.DeadlineExceeded) {
 		f.RetryAfter = a.reply.retryAfter
 	}
+}
+
+// failingHosts returns the hosts at fault. A host stays at fault while orders leave it out.
+func (a *attempt) failingHosts(err error) []string {
+	blamed := slices.Clone(a.failed)
+	if e, ok := errors.AsType[hostError](err); ok {
+		blamed = append(blamed, e.host)
+	}
+	for _, sub := range problemOf(err).Subproblems {
+		blamed = append(blamed, sub.Identifier.Value)
+	}
+	before := a.record.Failure.Hosts
+	return slices.DeleteFunc(slices.Clone(a.wanted.hosts), func(host string) bool {
+		untried := len(blamed) == 0 || !slices.Contains(a.hosts, host)
+		return !slices.Contains(blamed, host) && !(untried && slices.Contains(before, host))
+	})
 }
 
 // problemOf returns the CA's problem document in err, or the zero Problem.

@@ -22,10 +22,11 @@ type openChallenges struct {
 	types map[string]string // by the URL of the authorization
 }
 
-// answerChallenges gives the order's challenges to all serving nodes, and then asks the CA to validate them.
+// answerChallenges gives the order's challenges to the DNS and to all serving nodes, and then asks the CA to validate them.
 func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open openChallenges, err error) {
 	open.types = map[string]string{}
 	var answers []acmechallenge.Challenge
+	var proofs []txtProof
 	var pending []acmez.Challenge
 	for _, url := range order.Authorizations {
 		authz, err := a.issuer.client.GetAuthorization(ctx, a.account, url)
@@ -35,20 +36,29 @@ func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open
 		if authz.Status != acmez.StatusPending {
 			continue
 		}
-		c, ok := a.choose(authz.Challenges)
-		if !ok || !slices.Contains(a.hosts, authz.Identifier.Value) {
-			return open, lostOrder{obstacle{"Refused", fmt.Sprintf("The CA offers no usable challenge for %s.", shorten(authz.Identifier.Value))}}
+		host := authz.IdentifierValue()
+		c, ok := a.choose(host, authz.Challenges)
+		if !ok || !slices.Contains(a.hosts, host) {
+			a.failed = append(a.failed, host)
+			return open, lostOrder{obstacle{"Refused", fmt.Sprintf("The CA offers no usable challenge for %s.", shorten(host))}}
 		}
 		open.types[url] = c.Type
-		answers = append(answers, acmechallenge.Challenge{Type: c.Type, Host: authz.Identifier.Value, KeyAuthorization: c.KeyAuthorization})
+		if c.Type == acmez.ChallengeTypeDNS01 {
+			proofs = append(proofs, txtProof{host, authz.Identifier.Value, c.DNS01KeyAuthorization()})
+		} else {
+			answers = append(answers, acmechallenge.Challenge{Type: c.Type, Host: host, KeyAuthorization: c.KeyAuthorization})
+		}
 		if c.Status == acmez.StatusPending {
 			pending = append(pending, c)
 		}
 	}
-	if len(answers) == 0 {
-		return open, nil
+	if len(proofs) > 0 {
+		err = a.txt.publish(ctx, a.record, proofs)
 	}
-	if err := a.publisher.publish(ctx, acmestate.RecordKey(a.record.Namespace, a.record.Secret).Name, answers); err != nil {
+	if len(answers) > 0 && err == nil {
+		err = a.publisher.publish(ctx, acmestate.RecordKey(a.record.Namespace, a.record.Secret).Name, answers)
+	}
+	if err != nil {
 		return open, err
 	}
 	for _, c := range pending {
@@ -80,16 +90,25 @@ func (a *attempt) checkChallenges(ctx context.Context, open *openChallenges) (fa
 	return failed
 }
 
-// validationFailed notes the challenge, so that the next order prefers another type.
+// validationFailed notes the host, and the challenge, so that the next order prefers another type.
 func (a *attempt) validationFailed(authz acmez.Authorization, c acmez.Challenge) obstacle {
-	a.record.FailedChallenge = c.Type
+	a.failed = append(a.failed, authz.IdentifierValue())
 	advice := "Check that the DNS name points to the site's addresses, and that port 80 or 443 is open to the CA."
+	if c.Type == acmez.ChallengeTypeDNS01 {
+		advice = "Check that the CA sees the zone in which Holt writes, and the same CNAME of _acme-challenge."
+	} else {
+		a.record.FailedChallenge = c.Type
+	}
 	return obstacle{"ValidationFailed", fmt.Sprintf("The CA cannot validate %s: %s. %s", shorten(authz.IdentifierValue()+" by "+c.Type), describe(*c.Error), advice)}
 }
 
 // choose prefers a challenge that the CA is validating already, and then a type that did not fail last.
-func (a *attempt) choose(offered []acmez.Challenge) (best acmez.Challenge, ok bool) {
-	for _, kind := range a.wanted.challenges {
+func (a *attempt) choose(host string, offered []acmez.Challenge) (best acmez.Challenge, ok bool) {
+	kinds := a.wanted.challenges
+	if a.wanted.byDNS[host] {
+		kinds = []string{acmez.ChallengeTypeDNS01}
+	}
+	for _, kind := range kinds {
 		for _, c := range offered {
 			if c.Type == kind && c.Status == acmez.StatusProcessing && c.Error == nil {
 				return c, true

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	acmez "github.com/mholt/acmez/v3/acme"
@@ -20,8 +21,10 @@ const maxPollInterval = 8 * time.Second
 
 // obtain takes the stored order, or a new one, from its present status to a stored certificate.
 func (a *attempt) obtain(ctx context.Context) (err error) {
-	if err := a.publisher.awaitAnyNode(ctx); err != nil {
-		return err
+	if slices.ContainsFunc(a.hosts, func(host string) bool { return !a.wanted.byDNS[host] }) {
+		if err := a.publisher.awaitAnyNode(ctx); err != nil {
+			return err
+		}
 	}
 	if a.account, err = a.issuer.account(ctx, &a.reply); err != nil {
 		return err
@@ -80,7 +83,7 @@ func (a *attempt) openOrder(ctx context.Context) (order acmez.Order, err error) 
 // newOrder names the certificate that it replaces, which exempts a renewal from the CA's limits.
 func (a *attempt) newOrder(ctx context.Context) (acmez.Order, error) {
 	var request acmez.Order
-	for _, host := range a.hosts {
+	for _, host := range identifiers(a.hosts) {
 		request.Identifiers = append(request.Identifiers, acmez.Identifier{Type: "dns", Value: host})
 	}
 	hasWindow := !a.record.Renewal.Start.IsZero()
@@ -93,6 +96,14 @@ func (a *attempt) newOrder(ctx context.Context) (acmez.Order, error) {
 		return a.issuer.client.NewOrder(ctx, a.account, request)
 	}
 	return order, err
+}
+
+// identifiers leaves out the hosts that a wildcard among them covers. Let's Encrypt refuses an order with both.
+func identifiers(hosts []string) []string {
+	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
+		label, domain, _ := strings.Cut(host, ".")
+		return label != "*" && slices.Contains(hosts, "*."+domain)
+	})
 }
 
 func (a *attempt) getOrder(ctx context.Context) (acmez.Order, error) {
@@ -108,7 +119,7 @@ func (a *attempt) finalize(ctx context.Context, order acmez.Order) (acmez.Order,
 	if err != nil {
 		return order, lostOrder{obstacle{"NotStored", fmt.Sprintf("The stored order is damaged: %v.", err)}}
 	}
-	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: a.hosts}, key)
+	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: identifiers(a.hosts)}, key)
 	if err != nil {
 		return order, err
 	}

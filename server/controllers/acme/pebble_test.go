@@ -54,6 +54,9 @@ func TestFailedValidation(t *testing.T) {
 	if message := f.awaitReason("b", "ValidationFailed"); !strings.Contains(message, "not resolve") || !strings.Contains(message, "Next attempt") {
 		t.Errorf("the message is %q", message)
 	}
+	if hosts := f.record("b").Failure.Hosts; !slices.Equal(hosts, []string{"unknown.test"}) {
+		t.Errorf("the hosts at fault are %v", hosts)
+	}
 	f.await("a warning", func() bool {
 		return slices.ContainsFunc(controllertest.List[*corev1.Event](f.c), func(e *corev1.Event) bool {
 			return e.InvolvedObject.Name == "b" && e.Type == "Warning" && e.Reason == "CertificateValidationFailed"

@@ -50,8 +50,12 @@ func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Setting
 	renew := len(have) > 0 && (d.due(r.Renewal.At, now) || c.directory != s.Directory)
 	needed := renew || len(have) < len(w.hosts)
 	hosts := w.hosts
-	if renew && r.Failure.Refusals > 0 { // a new host that fails must not let the other hosts expire
+	if f := r.Failure; renew && (f.Refusals > 0 || len(f.Hosts) > 0) { // a host that fails must not let the other hosts expire
 		hosts = have
+		good := slices.DeleteFunc(slices.Clone(have), func(host string) bool { return slices.Contains(f.Hosts, host) })
+		if len(good) > 0 && d.due(lastPart(c.leaf, 20), now) { // until then the old certificate serves the failing host
+			hosts = good
+		}
 	}
 	next := nextAttempt(r, hosts, w, s)
 	switch {

@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	acmez "github.com/mholt/acmez/v3/acme"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -50,19 +52,22 @@ func TestWhenToOrder(t *testing.T) {
 		change func(*state)
 		want   string
 	}{
-		"fresh":        {59, func(*state) {}, "[] Issued"},
-		"a third left": {60, func(*state) {}, "[a.test b.test] Issued"},
-		"expired":      {91, func(*state) {}, "[a.test b.test] Ordering"},
-		"fewer hosts":  {1, func(s *state) { s.hosts = s.hosts[:1] }, "[] Issued"},
-		"another host": {1, func(s *state) { s.hosts[1] = "c.test" }, "[a.test c.test] Ordering"},
-		"another CA":   {1, func(s *state) { s.secret.Annotations[directoryAnnotation] = "https://staging.test" }, "[a.test b.test] Issued"},
-		"damaged key":  {1, func(s *state) { s.secret.Data["tls.key"] = nil }, "[a.test b.test] Ordering"},
-		"the user's":   {91, func(s *state) { s.secret.Annotations = nil }, "[] "},
-		"replaced":     {91, func(s *state) { s.secret.Data = issuedSecret(t).Data }, "[] "},
-		"copied":       {91, func(s *state) { s.secret.Namespace = "other" }, "[] "},
-		"cert-manager": {91, func(s *state) { s.secret.Annotations["cert-manager.io/certificate-name"] = "c" }, "[] "},
-		"failing host": {60, func(s *state) { s.hosts[1], s.record.Failure.Refusals = "c.test", 9 }, "[a.test] Ordering"},
-		"only stored":  {1, func(s *state) { s.record.Order.Key = string(s.secret.Data["tls.key"]) }, "[] Issued"},
+		"fresh":          {59, func(*state) {}, "[] Issued"},
+		"a third left":   {60, func(*state) {}, "[a.test b.test] Issued"},
+		"expired":        {91, func(*state) {}, "[a.test b.test] Ordering"},
+		"fewer hosts":    {1, func(s *state) { s.hosts = s.hosts[:1] }, "[] Issued"},
+		"another host":   {1, func(s *state) { s.hosts[1] = "c.test" }, "[a.test c.test] Ordering"},
+		"another CA":     {1, func(s *state) { s.secret.Annotations[directoryAnnotation] = "https://staging.test" }, "[a.test b.test] Issued"},
+		"damaged key":    {1, func(s *state) { s.secret.Data["tls.key"] = nil }, "[a.test b.test] Ordering"},
+		"the user's":     {91, func(s *state) { s.secret.Annotations = nil }, "[] "},
+		"replaced":       {91, func(s *state) { s.secret.Data = issuedSecret(t).Data }, "[] "},
+		"copied":         {91, func(s *state) { s.secret.Namespace = "other" }, "[] "},
+		"cert-manager":   {91, func(s *state) { s.secret.Annotations["cert-manager.io/certificate-name"] = "c" }, "[] "},
+		"failing host":   {60, func(s *state) { s.hosts[1], s.record.Failure.Refusals = "c.test", 9 }, "[a.test] Ordering"},
+		"old host fails": {85, func(s *state) { s.record.Failure.Hosts = []string{"b.test"} }, "[a.test b.test] Issued"},
+		"until the end":  {86, func(s *state) { s.record.Failure.Hosts = []string{"b.test"} }, "[a.test] Issued"},
+		"all hosts fail": {86, func(s *state) { s.record.Failure.Hosts = s.hosts }, "[a.test b.test] Issued"},
+		"only stored":    {1, func(s *state) { s.record.Order.Key = string(s.secret.Data["tls.key"]) }, "[] Issued"},
 	} {
 		s := state{hosts: []string{"a.test", "b.test"}, secret: issuedSecret(t)}
 		c.change(&s)
@@ -99,6 +104,25 @@ func TestOrdersInADay(t *testing.T) {
 		}
 		if d := plan(nil, nil, a.record, testSettings, epoch.Add(2*day)); d.record.Secret != "" {
 			t.Errorf("%s: the record stays after its site has gone", name)
+		}
+	}
+}
+
+func TestWhichHostsAreAtFault(t *testing.T) {
+	a := &attempt{issuer: &issuer{}, wanted: &wanted{hosts: []string{"a", "b", "c"}}}
+	for _, step := range []struct {
+		ordered string
+		err     error
+		want    string
+	}{
+		{"a b c", hostError{host: "a"}, "[a]"},
+		{"b c", acmez.Problem{Subproblems: []acmez.Subproblem{{Identifier: acmez.Identifier{Value: "b"}}}}, "[a b]"},
+		{"c", errors.New("the CA is down"), "[a b]"},
+		{"a b c", hostError{host: "c"}, "[c]"},
+	} {
+		a.hosts = strings.Fields(step.ordered)
+		if a.noteFailure(step.err, epoch); fmt.Sprint(a.record.Failure.Hosts) != step.want {
+			t.Errorf("%+v: got %v", step, a.record.Failure.Hosts)
 		}
 	}
 }

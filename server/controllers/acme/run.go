@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -42,12 +43,13 @@ type loop struct {
 	cfg       Config
 	secrets   secrets
 	publisher *publisher
+	txt       *txtRecords
 	attempts  *pool
 	budgets   orderBudgets
 
-	settingsObject *fsm.Object
-	settings       acmestate.Settings
-	issuer         *issuer // nil while ACME is off
+	settingsObjects [2]*fsm.Object
+	settings        acmestate.Settings
+	issuer          *issuer // nil while ACME is off
 
 	resources []string // of the sources
 	stamps    []fsm.Stamp
@@ -59,11 +61,14 @@ func Run(ctx context.Context, cfg Config) {
 	cfg.Log = cfg.Log.With("controller", component)
 	store := secrets{cfg.Store.View, cfg.Writer}
 	l := &loop{cfg: cfg, secrets: store, publisher: &publisher{secrets: store, serving: cfg.Serving, confirm: cfg.Confirm},
-		attempts: newPool(), budgets: orderBudgets{},
+		txt: &txtRecords{secrets: store}, attempts: newPool(), budgets: orderBudgets{},
 		resources: []string{certManagerCertificates, "namespaces"}, entries: map[fsm.Key]*entry{}}
 	for _, source := range cfg.Sources {
 		l.resources = append(l.resources, source.Resources...)
 	}
+	var cleaning sync.WaitGroup
+	defer cleaning.Wait()
+	cleaning.Go(func() { l.txt.keepClean(ctx, cfg.Store, cfg.Log) })
 	defer l.closeIssuer()
 	for {
 		woken := l.attempts.nextEnd(ctx)
@@ -154,7 +159,7 @@ func (l *loop) start(ctx context.Context, ready []fsm.Key, now, again time.Time)
 			}
 		}
 		e.waiting = false
-		l.attempts.start(ctx, key, &attempt{issuer: l.issuer, publisher: l.publisher, wanted: e.wanted,
+		l.attempts.start(ctx, key, &attempt{issuer: l.issuer, publisher: l.publisher, txt: l.txt, wanted: e.wanted,
 			current: d.current, record: d.record, hosts: d.order})
 	}
 	controllers.CarryOut(ctx, l.cfg.Writer, component, l.cfg.Store.View, events, func(fsm.Key, error) {}) // Events never fail
@@ -176,10 +181,11 @@ func rank(d *decision) int {
 func (l *loop) loadSettings() {
 	v := l.cfg.Store.View()
 	o, _ := v.Get(acmestate.SystemKey(acmestate.SettingsName))
-	if o == l.settingsObject {
+	dns, _ := v.Get(acmestate.SystemKey(acmestate.DNSName))
+	if l.settingsObjects == [...]*fsm.Object{o, dns} {
 		return
 	}
-	l.settingsObject = o
+	l.settingsObjects = [...]*fsm.Object{o, dns}
 	settings, on, err := acmestate.LoadSettings(v)
 	if err != nil {
 		l.cfg.Log.Warn("ACME is off until its settings are corrected", "key", o.Key.String(), "error", err)

@@ -31,7 +31,8 @@ type wanted struct {
 	secret fsm.Key
 	owners []fsm.Key
 	hosts  []string // sorted
-	// challenges are the types that work for all hosts.
+	// byDNS has the hosts that DNS-01 validates. challenges are the types that work for all other hosts.
+	byDNS      map[string]bool
 	challenges []string
 	// excluded says why the first host that is not in hosts gets no certificate.
 	excluded obstacle
@@ -51,6 +52,7 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 		requests[i], list = source.List(v)
 		claims[i] = indexClaims(list)
 	}
+	dns, _ := acmestate.LoadDNS(v) // ACME is off while it is invalid
 	all, skipped := map[fsm.Key]*wanted{}, certManagerSecrets(v)
 	for i, source := range sources {
 		arbitrated := -1
@@ -64,9 +66,9 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 			}
 			if all[key] == nil {
 				all[key] = &wanted{secret: fsm.Key{Resource: "secrets", Namespace: r.Owner.Namespace, Name: r.Secret},
-					challenges: []string{acmechallenge.HTTP, acmechallenge.ALPN}}
+					byDNS: map[string]bool{}, challenges: []string{acmechallenge.HTTP, acmechallenge.ALPN}}
 			}
-			all[key].add(r, s, func(host string) bool { return claimedByOther(claims, arbitrated, r.Owner.Namespace, host) })
+			all[key].add(r, s, dns.Domains, func(host string) bool { return claimedByOther(claims, arbitrated, r.Owner.Namespace, host) })
 		}
 	}
 	for _, key := range skipped {
@@ -75,7 +77,7 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 	return all
 }
 
-func (w *wanted) add(r acmestate.Request, s acmestate.Settings, taken func(host string) bool) {
+func (w *wanted) add(r acmestate.Request, s acmestate.Settings, domains map[string]acmestate.Domain, taken func(host string) bool) {
 	if !slices.Contains(w.owners, r.Owner.Key) {
 		w.owners = append(w.owners, r.Owner.Key)
 		w.retry += r.Owner.Value.GetAnnotations()[retryAnnotation]
@@ -96,16 +98,22 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, taken func(host 
 		return !slices.Contains(r.Ports, portOf[c]) || s.Challenge != "" && s.Challenge != c
 	})
 	for _, host := range r.Hosts {
+		domain, byDNS := acmestate.Closest(domains, host)
 		switch at, listed := slices.BinarySearch(w.hosts, host); {
 		case listed:
-		case strings.HasPrefix(host, "*"):
-			exclude("Wildcard", "%s needs the DNS-01 challenge, which Holt does not have. List the hosts by name, or use cert-manager.", host)
+		case !byDNS && strings.HasPrefix(host, "*"):
+			exclude("Wildcard", "%s needs the DNS-01 challenge. Add its domain to the Secret kube-system/%s, or list the hosts by name.", host, acmestate.DNSName)
+		case byDNS && !domains[domain].Allows(w.secret.Namespace, host):
+			exclude("DomainNotAllowed", "This namespace gets no certificate for %s. An administrator can list it for the domain %s in the Secret kube-system/%s.",
+				host, domain, acmestate.DNSName)
 		case taken(host):
 			exclude("HostClaimed", "%s belongs to an older site in another namespace. Choose another host, or remove that site.", host)
-		case len(challenges) == 0:
+		case !byDNS && len(challenges) == 0:
 			exclude("NoChallengePort", "The CA cannot validate %s. Add a listener: HTTP on port 80 for http-01, or HTTPS on port 443 for tls-alpn-01.", host)
 		case len(w.hosts) == maxHosts:
 			exclude("TooManyHosts", "A certificate holds at most %d hosts. Give %s another Secret.", maxHosts, host)
+		case byDNS:
+			w.hosts, w.byDNS[host] = slices.Insert(w.hosts, at, host), true
 		default:
 			w.hosts, w.challenges = slices.Insert(w.hosts, at, host), challenges
 		}

@@ -65,6 +65,8 @@ type Failure struct {
 	// Refusals counts the CA's refusals. Errors counts the other failures since the last refusal.
 	Refusals int `json:"refusals,omitempty"`
 	Errors   int `json:"errors,omitempty"`
+	// Hosts are at fault, if the failure names any.
+	Hosts []string `json:"hosts,omitempty"`
 	// Input is a hash of what a user can change to end the back-off.
 	Input string `json:"input"`
 	// RetryAfter is the CA's demand. It holds for Subject, a hash of the CA and the hosts.

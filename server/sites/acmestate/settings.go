@@ -31,17 +31,26 @@ type Settings struct {
 	CA string
 	// KeyID and MACKey bind the account to an external one. MACKey is in unpadded base64url.
 	KeyID, MACKey string
-	// Challenge, unless empty, is the only type of challenge to use.
+	// Challenge, unless empty, is the only type of challenge for the hosts that DNS-01 does not validate.
 	Challenge string
+	// DNSHash identifies the settings of DNS-01. It is empty without them.
+	DNSHash string
 }
 
-// LoadSettings returns the settings. ACME is off if they are missing or invalid.
+// LoadSettings returns the settings. ACME is off if they are missing or invalid, or if those of DNS-01 are invalid.
 func LoadSettings(v fsm.View) (s Settings, on bool, err error) {
 	o, found := v.Get(SystemKey(SettingsName))
 	if !found {
 		return s, false, nil
 	}
 	s, err = ParseSettings(o.Value.(*corev1.Secret).Data)
+	if o, found := v.Get(SystemKey(DNSName)); found && err == nil {
+		data := o.Value.(*corev1.Secret).Data
+		if _, err := ParseDNS(data); err != nil { // its limits on namespaces must not lapse
+			return Settings{}, false, fmt.Errorf("the Secret %s: %w", DNSName, err)
+		}
+		s.DNSHash = Hash(string(data[dnsKey]))
+	}
 	return s, err == nil, err
 }
 
@@ -83,7 +92,7 @@ func (s Settings) validate() error {
 		return errors.New("eab-hmac-key must be base64, as the CA shows it")
 	}
 	if !slices.Contains([]string{"", acmechallenge.HTTP, acmechallenge.ALPN}, s.Challenge) {
-		return errors.New("challenge must be http-01 or tls-alpn-01; leave the key out for both")
+		return errors.New("challenge must be http-01 or tls-alpn-01; leave the key out for both; the Secret " + DNSName + " turns on dns-01")
 	}
 	return nil
 }

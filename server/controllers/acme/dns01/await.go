@@ -1,0 +1,87 @@
+package dns01
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	// awaitTimeout bounds the wait for the servers that answer without the record.
+	awaitTimeout = 3 * time.Minute
+	// silenceTimeout bounds the wait for a server that does not answer, if another server has the record.
+	silenceTimeout = 30 * time.Second
+
+	firstPause, maxPause = 250 * time.Millisecond, 4 * time.Second
+)
+
+var errMissing = errors.New("it answers without the record")
+
+// Await returns when the authoritative servers have the records. After an error it returns the record that is late.
+func (c *Client) Await(ctx context.Context, records []Record) (late Record, err error) {
+	start, servers := time.Now(), map[string]map[string][]string{}
+	silent := map[string]bool{} // each server delays only the first record
+	for _, r := range records {
+		if servers[r.Zone] == nil {
+			if servers[r.Zone], err = c.nameservers(ctx, r.Zone); err != nil {
+				return r, err
+			}
+		}
+		waiting := maps.Clone(servers[r.Zone])
+		maps.DeleteFunc(waiting, func(name string, _ []string) bool { return silent[r.Zone+" "+name] })
+		if err := c.await(ctx, r, waiting, start); err != nil {
+			return r, err
+		}
+		for name := range waiting {
+			silent[r.Zone+" "+name] = true
+		}
+	}
+	return Record{}, nil
+}
+
+// await deletes each server from waiting once it has the record.
+func (c *Client) await(ctx context.Context, r Record, waiting map[string][]string, start time.Time) error {
+	all, first := len(waiting), time.Now()
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+		var why error
+		for _, name := range slices.Sorted(maps.Keys(waiting)) {
+			if err := c.has(ctx, waiting[name], r); err == nil {
+				delete(waiting, name)
+			} else if !errors.Is(why, errMissing) {
+				why = fmt.Errorf("the name server %s does not confirm %s: %w", name, r.Name, err)
+			}
+		}
+		if why == nil || !errors.Is(why, errMissing) && len(waiting) < all && time.Since(first) > silenceTimeout {
+			return nil
+		}
+		if time.Since(start) > awaitTimeout || !sleep.For(ctx, pause) {
+			return why
+		}
+	}
+}
+
+// has asks one server, at the first of its addresses that answers.
+func (c *Client) has(ctx context.Context, addresses []string, r Record) error {
+	err := errors.New("the resolvers know no address of it")
+	for _, address := range addresses {
+		var reply *dns.Msg
+		if reply, err = c.query(ctx, address, r.Name, dns.TypeTXT, false); err != nil {
+			continue
+		}
+		for _, rr := range reply.Answer {
+			if txt, ok := rr.(*dns.TXT); ok && strings.Join(txt.Txt, "") == r.Value {
+				return nil
+			}
+		}
+		return errMissing
+	}
+	return err
+}

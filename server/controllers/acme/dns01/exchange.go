@@ -1,0 +1,43 @@
+package dns01
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/miekg/dns"
+)
+
+const (
+	queryTimeout = 3 * time.Second
+	// udpSize passes all networks without fragments.
+	udpSize = 1232
+)
+
+type exchanger func(ctx context.Context, client *dns.Client, m *dns.Msg, server string) (*dns.Msg, error)
+
+// exchange ends when ctx is cancelled. The library only observes deadlines.
+func exchange(ctx context.Context, client *dns.Client, m *dns.Msg, server string) (*dns.Msg, error) {
+	conn, err := client.DialContext(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	reply, _, err := client.ExchangeWithConnContext(ctx, m, conn)
+	return reply, err
+}
+
+// query asks by UDP, and by TCP if that gives no whole answer.
+func (c *Client) query(ctx context.Context, server, name string, kind uint16, recursive bool) (*dns.Msg, error) {
+	m := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind).SetEdns0(udpSize, false)
+	m.RecursionDesired = recursive
+	reply, err := c.exchange(ctx, &dns.Client{Timeout: queryTimeout}, m, server)
+	if err != nil || reply.Truncated {
+		reply, err = c.exchange(ctx, &dns.Client{Net: "tcp", Timeout: queryTimeout}, m, server)
+	}
+	if err == nil && reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
+		err = fmt.Errorf("%s answers %s", server, dns.RcodeToString[reply.Rcode])
+	}
+	return reply, err
+}

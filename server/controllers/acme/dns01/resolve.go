@@ -1,0 +1,111 @@
+package dns01
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/miekg/dns"
+
+	"github.com/holt-project/holt/server/sites/acmestate"
+)
+
+const maxCNAMEs = 8
+
+// Locate returns the record that proves control of a host, at the end of the CNAMEs of _acme-challenge.
+func (c *Client) Locate(ctx context.Context, host, value string) (Record, error) {
+	name := "_acme-challenge." + host
+	for range maxCNAMEs + 1 {
+		zone, writable := acmestate.Closest(c.settings.Zones, name)
+		target, err := c.cname(ctx, name)
+		if _, parent, _ := strings.Cut(name, "."); err == nil && target != "" && writable {
+			// A wildcard's CNAME answers for each missing name. The new record takes its place.
+			var wildcard string
+			if wildcard, err = c.cname(ctx, "*."+parent); wildcard == target {
+				target = ""
+			}
+		}
+		switch {
+		case err != nil:
+			return Record{}, err
+		case target != "":
+			name = target
+		case !writable:
+			return Record{}, fmt.Errorf("%s is in no zone of the settings, and has no CNAME that leads into one", name)
+		default:
+			return Record{zone, name, value}, nil
+		}
+	}
+	return Record{}, fmt.Errorf("_acme-challenge.%s has a loop of CNAMEs, or more than %d in a row", host, maxCNAMEs)
+}
+
+// cname returns "" for a name without a CNAME.
+func (c *Client) cname(ctx context.Context, name string) (string, error) {
+	answers, err := c.resolve(ctx, name, dns.TypeCNAME)
+	for _, rr := range answers {
+		if alias, ok := rr.(*dns.CNAME); ok && strings.EqualFold(alias.Hdr.Name, dns.Fqdn(name)) {
+			return strings.ToLower(strings.TrimSuffix(alias.Target, ".")), nil
+		}
+	}
+	return "", err
+}
+
+// resolve returns the answer of the first resolver that has one.
+func (c *Client) resolve(ctx context.Context, name string, kind uint16) ([]dns.RR, error) {
+	resolvers, err := c.settings.Resolvers, errors.New("/etc/resolv.conf names no resolver")
+	if len(resolvers) == 0 {
+		if machine, unreadable := dns.ClientConfigFromFile("/etc/resolv.conf"); unreadable == nil {
+			for _, server := range machine.Servers {
+				resolvers = append(resolvers, net.JoinHostPort(server, machine.Port))
+			}
+		}
+	}
+	for _, resolver := range resolvers {
+		var reply *dns.Msg
+		if reply, err = c.query(ctx, resolver, name, kind, true); err == nil {
+			return reply.Answer, nil
+		}
+	}
+	return nil, fmt.Errorf("no resolver answers for %s %s: %w", dns.TypeToString[kind], name, err)
+}
+
+// nameservers returns the addresses of each authoritative server of the zone, by the server's name.
+func (c *Client) nameservers(ctx context.Context, zone string) (map[string][]string, error) {
+	servers := map[string][]string{}
+	for _, server := range c.settings.Zones[zone].Nameservers {
+		servers[server] = []string{server}
+	}
+	if len(servers) > 0 {
+		return servers, nil
+	}
+	answers, err := c.resolve(ctx, zone, dns.TypeNS)
+	if err != nil {
+		return nil, err
+	}
+	for _, rr := range answers {
+		if ns, ok := rr.(*dns.NS); ok {
+			servers[strings.TrimSuffix(ns.Ns, ".")] = c.addresses(ctx, ns.Ns)
+		}
+	}
+	if len(servers) == 0 {
+		return nil, fmt.Errorf("the resolvers know no NS record of %s: check the zone's name, or set resolvers or nameservers", zone)
+	}
+	return servers, nil
+}
+
+func (c *Client) addresses(ctx context.Context, host string) (all []string) {
+	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
+		answers, _ := c.resolve(ctx, host, kind) // a server without an address is reported as silent
+		for _, rr := range answers {
+			switch rr := rr.(type) {
+			case *dns.A:
+				all = append(all, net.JoinHostPort(rr.A.String(), "53"))
+			case *dns.AAAA:
+				all = append(all, net.JoinHostPort(rr.AAAA.String(), "53"))
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,153 @@
+package acme
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/controllers/acme/dns01"
+	"github.com/holt-project/holt/server/sites/acmestate"
+)
+
+const (
+	// txtSecret lists the records that may be in the DNS.
+	txtSecret = acmestate.DNSName + "-records"
+	// abandonAfter ends the attempts to remove a record.
+	abandonAfter  = 7 * 24 * time.Hour
+	maxCleanPause = time.Minute
+)
+
+// txtRecords keeps the records of DNS-01. Each is listed before it is written, so that any leader can remove it.
+type txtRecords struct {
+	secrets secrets
+	// mu serializes the writes of the list. It is held during a removal, so that no attempt adds that record meanwhile.
+	mu sync.Mutex
+}
+
+// txtEntry is one record of the list. The record is needed while the order's record in Owner has the same Round.
+type txtEntry struct {
+	dns01.Record
+	Owner string    `json:"owner"`
+	Round string    `json:"round"`
+	Since time.Time `json:"since"`
+}
+
+// roundOf changes when an order ends or an attempt fails, and survives a change of the leader.
+func roundOf(r acmestate.Record) string {
+	return acmestate.Hash(r.Order.URL, r.Failure.At.UTC().Format(time.RFC3339Nano))
+}
+
+// txtProof is the value that validates a host. The host may be a wildcard, and domain is its name without the *.
+type txtProof struct{ host, domain, value string }
+
+// hostError is a failure that concerns one host of an order.
+type hostError struct {
+	obstacle
+	host string
+}
+
+func (e hostError) Unwrap() error { return e.obstacle }
+
+// publish returns when the authoritative servers have the records.
+func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs []txtProof) (err error) {
+	settings, _ := acmestate.LoadDNS(t.secrets.view()) // invalid settings end the attempt
+	client := dns01.New(settings)
+	fail := func(host, reason string, err error) error {
+		return hostError{obstacle{reason, fmt.Sprintf("The TXT record for %s is not published: %s. The settings are in the Secret kube-system/%s.",
+			host, describe(err), acmestate.DNSName)}, host}
+	}
+	records, hosts := make([]dns01.Record, len(proofs)), map[dns01.Record]string{}
+	for i, p := range proofs {
+		if records[i], err = client.Locate(ctx, p.domain, p.value); err != nil {
+			return fail(p.host, "DNSLookupFailed", err)
+		}
+		hosts[records[i]] = p.host
+	}
+	for _, r := range records { // one at a time, so that a provider that refuses leaves one entry in the list
+		if err := t.list(ctx, owner, r); err != nil {
+			return err
+		}
+		if err := client.Add(ctx, r); err != nil {
+			return fail(hosts[r], "DNSUpdateFailed", err)
+		}
+	}
+	if late, err := client.Await(ctx, records); err != nil {
+		return fail(hosts[late], "DNSNotPropagated", err)
+	}
+	return nil
+}
+
+func (t *txtRecords) list(ctx context.Context, owner acmestate.Record, r dns01.Record) error {
+	entry, err := json.Marshal(txtEntry{r, acmestate.RecordKey(owner.Namespace, owner.Secret).Name, roundOf(owner), time.Now()})
+	if err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.read()
+	s.Data[acmestate.Hash(r.Zone, r.Name, r.Value)] = entry
+	return t.secrets.put(ctx, s)
+}
+
+func (t *txtRecords) read() *corev1.Secret {
+	key := acmestate.SystemKey(txtSecret)
+	return editable(key, t.secrets.get(key), corev1.SecretTypeOpaque)
+}
+
+// keepClean removes the records that no order needs, until ctx ends. It also runs while ACME is off.
+func (t *txtRecords) keepClean(ctx context.Context, store *fsm.Store, log *slog.Logger) {
+	for pause := time.Second; sleep.For(ctx, passPause); {
+		seen := store.View().Revision()
+		if t.clean(ctx, log) {
+			pause = time.Second
+			_ = store.WaitChange(ctx, seen, "secrets") // the loop's condition handles the end
+		} else {
+			sleep.For(ctx, pause)
+			pause = min(2*pause, maxCleanPause)
+		}
+	}
+}
+
+// clean reports whether all unneeded records are gone. After a failure it leaves the rest of that zone for the next call.
+func (t *txtRecords) clean(ctx context.Context, log *slog.Logger) bool {
+	failed := map[string]bool{}
+	for key, data := range t.read().Data {
+		var e txtEntry
+		_ = json.Unmarshal(data, &e) // a damaged entry has no zone and is old, so it is dropped
+		if failed[e.Zone] || roundOf(acmestate.Decode(t.secrets.get(acmestate.SystemKey(e.Owner)))) == e.Round {
+			continue
+		}
+		if err := t.remove(ctx, key, data, e, log); err != nil {
+			if failed[e.Zone] = true; ctx.Err() == nil {
+				log.Warn("a TXT record cannot be removed; it is tried again", "name", e.Name, "error", err)
+			}
+		}
+	}
+	return len(failed) == 0
+}
+
+func (t *txtRecords) remove(ctx context.Context, key string, data []byte, e txtEntry, log *slog.Logger) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.read()
+	if !bytes.Equal(s.Data[key], data) { // an attempt needs the record again
+		return nil
+	}
+	settings, _ := acmestate.LoadDNS(t.secrets.view()) // invalid settings have no zone
+	if err := dns01.New(settings).Remove(ctx, e.Record); err != nil {
+		if time.Since(e.Since) < abandonAfter || ctx.Err() != nil {
+			return err
+		}
+		log.Warn("a TXT record is given up; remove it by hand", "name", e.Name, "value", e.Value, "error", err)
+	}
+	delete(s.Data, key)
+	return t.secrets.put(ctx, s)
+}
