@@ -14,6 +14,10 @@ const (
 	changedPause = 15 * time.Second
 	// historyTTL is how long a failure or a certificate affects the next order.
 	historyTTL = 12 * time.Hour
+
+	// Let's Encrypt issues five certificates for the same hosts, and then one each duplicateInterval. Holt leaves one to the user.
+	duplicateBurst    = 4
+	duplicateInterval = 34 * time.Hour
 )
 
 // orderPause is the pause after n+1 orders in a row. It allows five orders in an hour, which is Let's Encrypt's limit
@@ -43,16 +47,30 @@ func nextAttempt(r acmestate.Record, hosts []string, w *wanted, s acmestate.Sett
 	return next
 }
 
-// forgetAt is when the record's history no longer delays an order.
-func forgetAt(r acmestate.Record) time.Time {
-	return latest(r.Failure.At.Add(historyTTL), r.Failure.RetryAfter, r.Issued.Add(historyTTL))
+// nextDuplicate is the earliest time to replace a lost Secret. A new value of retryAnnotation ends the wait.
+func nextDuplicate(r acmestate.Record, w *wanted, s acmestate.Settings) time.Time {
+	if r.IssuedFor != subjectHash(s.Directory, w.hosts) || r.Retry != acmestate.Hash(w.retry) {
+		return time.Time{}
+	}
+	return r.RefilledAt.Add(-(duplicateBurst - 1) * duplicateInterval)
 }
 
-func noteIssued(r *acmestate.Record, directory string, now time.Time) {
+// forgetAt is when the record's history no longer delays an order.
+func forgetAt(r acmestate.Record) time.Time {
+	return latest(r.Failure.At.Add(historyTTL), r.Failure.RetryAfter, r.Issued.Add(historyTTL), r.RefilledAt)
+}
+
+func noteIssued(r *acmestate.Record, w *wanted, directory string, now time.Time) {
 	subject := subjectHash(directory, r.Order.Hosts)
 	r.Repeats++
 	if now.Sub(r.Issued) > historyTTL || r.IssuedFor != subject {
 		r.Repeats = 0
+	}
+	if r.IssuedFor != subject {
+		r.RefilledAt = time.Time{}
+	}
+	if directory == acmestate.LetsEncrypt {
+		r.RefilledAt, r.Retry = latest(r.RefilledAt, now).Add(duplicateInterval), acmestate.Hash(w.retry)
 	}
 	r.Issued, r.IssuedFor, r.Order, r.Failure = now, subject, acmestate.Order{}, acmestate.Failure{}
 }

@@ -151,7 +151,7 @@ func (a *attempt) download(ctx context.Context, order acmez.Order) error {
 	if err := a.issuer.secrets.put(ctx, tlsSecret(a.wanted.secret, old, chain, key, directory)); err != nil {
 		return err
 	}
-	noteIssued(&a.record, directory, time.Now())
+	noteIssued(&a.record, a.wanted, directory, time.Now())
 	a.record.Renewal = acmestate.Renewal{Fingerprint: fingerprint(a.wanted.secret, chain), At: lastPart(pair.Leaf, 3)}
 	if info := chains[0].RenewalInfo; info != nil {
 		a.schedule(pair.Leaf, *info, time.Now())

@@ -40,7 +40,7 @@ func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Setting
 	}
 	r.Namespace, r.Secret, r.Owners = w.secret.Namespace, w.secret.Name, w.owners
 	if c.leaf != nil && c.key == r.Order.Key { // the last leader stored the certificate, but not the record
-		noteIssued(&r, c.directory, now)
+		noteIssued(&r, w, c.directory, now)
 	}
 	if c.leaf != nil && r.Renewal.Fingerprint != c.fingerprint {
 		r.Renewal = acmestate.Renewal{Fingerprint: c.fingerprint, At: lastPart(c.leaf, 3)}
@@ -58,6 +58,9 @@ func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Setting
 		}
 	}
 	next := nextAttempt(r, hosts, w, s)
+	if c.leaf == nil {
+		next = latest(next, nextDuplicate(r, w, s))
+	}
 	switch {
 	case !needed:
 		r.Order = acmestate.Order{}

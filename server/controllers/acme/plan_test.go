@@ -85,7 +85,7 @@ func TestOrdersInADay(t *testing.T) {
 		"validation fails": func(a *attempt, now time.Time) { a.noteFailure(lostOrder{obstacle{"ValidationFailed", "no"}}, now) },
 		"Secret is deleted": func(a *attempt, now time.Time) {
 			a.record.Order.Hosts = a.hosts
-			noteIssued(&a.record, testSettings.Directory, now)
+			noteIssued(&a.record, a.wanted, testSettings.Directory, now)
 		},
 	} {
 		a := &attempt{issuer: &issuer{settings: testSettings}, wanted: &wanted{secret: testSecret, hosts: []string{"a.test"}}}
@@ -105,6 +105,28 @@ func TestOrdersInADay(t *testing.T) {
 		if d := plan(nil, nil, a.record, testSettings, epoch.Add(2*day)); d.record.Secret != "" {
 			t.Errorf("%s: the record stays after its site has gone", name)
 		}
+	}
+}
+
+func TestADeletedSecretLeavesLetsEncryptACertificate(t *testing.T) {
+	s, w := acmestate.Settings{Directory: acmestate.LetsEncrypt}, &wanted{secret: testSecret, hosts: []string{"a.test"}}
+	var r acmestate.Record
+	var orders []time.Duration
+	now := epoch
+	for len(orders) < 6 {
+		d := plan(w, nil, plan(nil, nil, r, s, now).record, s, now)
+		if r = d.record; d.order == nil {
+			now = d.again
+			continue
+		}
+		orders, r.Order.Hosts = append(orders, now.Sub(epoch).Truncate(time.Hour)), d.order
+		noteIssued(&r, w, s.Directory, now)
+	}
+	if want := []time.Duration{0, 0, 0, 0, 34 * time.Hour, 68 * time.Hour}; !slices.Equal(orders, want) {
+		t.Errorf("orders at %v, want %v", orders, want)
+	}
+	if w.retry = "1"; plan(w, nil, r, s, now.Add(time.Minute)).order == nil {
+		t.Error("the annotation does not end the wait")
 	}
 }
 

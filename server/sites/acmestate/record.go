@@ -45,6 +45,9 @@ type Record struct {
 	IssuedFor string    `json:"issuedFor,omitempty"`
 	Issued    time.Time `json:"issued,omitzero"`
 	Repeats   int       `json:"repeats,omitempty"`
+	// RefilledAt is when Let's Encrypt's limit for IssuedFor is unused again. Retry is the sites' annotation at Issued, hashed.
+	RefilledAt time.Time `json:"refilledAt,omitzero"`
+	Retry      string    `json:"retry,omitempty"`
 }
 
 // Order is an order in progress.
