@@ -116,6 +116,7 @@ func TestClaims(t *testing.T) {
 	}
 	outcome(t, resize("new", corev1.ClaimBound, "2Gi"), "")
 	outcome(t, resize("old", corev1.ClaimBound, "1Gi"), "")
+	outcome(t, resize("local-path", corev1.ClaimBound, "2Gi"), "")
 	outcome(t, resize("new", corev1.ClaimPending, "2Gi"), "Only bound persistent volume claims can be expanded")
 	for _, class := range []string{"old", "missing", ""} {
 		outcome(t, resize(class, corev1.ClaimBound, "2Gi"), "only dynamically provisioned pvc can be resized and "+

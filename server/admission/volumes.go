@@ -9,6 +9,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
 const (
@@ -84,7 +85,10 @@ func ClaimResize() Step {
 		}
 		name := classOf(c)
 		class, found := find[*storagev1.StorageClass](a, fsm.Key{Resource: storageClasses, Name: name})
-		if name == "" || name != classOf(old) || !found || class.AllowVolumeExpansion == nil || !*class.AllowVolumeExpansion {
+		if !found {
+			class = localvolume.ImplicitClass(name)
+		}
+		if name == "" || name != classOf(old) || class == nil || class.AllowVolumeExpansion == nil || !*class.AllowVolumeExpansion {
 			return a.Forbid(errors.New("only dynamically provisioned pvc can be resized and " +
 				"the storageclass that provisions the pvc must support resize"))
 		}

@@ -128,3 +128,20 @@ func TestAnotherNodeIsSelectedWhenTheFirstIsGone(t *testing.T) {
 		t.Error("the claim waits for a node that is gone")
 	}
 }
+
+func TestTheClassOfK3sNeedsNoObject(t *testing.T) {
+	f := newFixture(t)
+	f.Create(nodeAt(f, "n", "/data"), newClaim("c", "1Gi", ofClass("local-path")))
+	f.expect("c=Pending:")
+	f.told("c WaitForFirstConsumer: waiting for first consumer to be created before binding")
+	ct.Edit(f.Cluster, "c", selected("n"))
+	id := "pvc-" + string(ct.Get[*claim](f.Cluster, "c").UID)
+	f.expect("c=Bound:" + id + " " + id + "=Bound:c")
+
+	f.Create(localClass("local-path", func(c *storagev1.StorageClass) { c.Provisioner = "rancher.io/local-path" }),
+		newClaim("d", "1Gi", ofClass("local-path"), selected("n")))
+	f.expect("c=Bound:" + id + " d=Pending: " + id + "=Bound:c")
+	if asked := ct.Get[*claim](f.Cluster, "d").Annotations[volumeutil.StorageProvisioner]; asked != "rancher.io/local-path" {
+		t.Errorf("the claim asks the provisioner %q", asked)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
 // Resources as the store names them.
@@ -50,9 +51,12 @@ func VolumeClass(pv *corev1.PersistentVolume) string {
 	return pv.Spec.StorageClassName
 }
 
-// Class returns the storage class, or nil if there is none.
+// Class returns the storage class, which may be implicit, or nil if there is none.
 func Class(v fsm.View, name string) *storagev1.StorageClass {
-	return get[*storagev1.StorageClass](v, fsm.Key{Resource: Classes, Name: name})
+	if class := get[*storagev1.StorageClass](v, fsm.Key{Resource: Classes, Name: name}); class != nil {
+		return class
+	}
+	return localvolume.ImplicitClass(name)
 }
 
 // Claim returns the claim, or nil.
