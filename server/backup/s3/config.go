@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path"
 	"strings"
 	"time"
 
@@ -47,16 +48,20 @@ func (c Config) Open(address string) (b *Bucket, key string, err error) {
 		return nil, "", errors.New("an address in S3 must not have the parts . and ..: name the folder directly")
 	}
 	base, err := url.Parse(cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")))
-	if err != nil || base.Scheme != "https" && base.Scheme != "http" || base.Host == "" || base.User != nil || strings.Trim(base.Path, "/") != "" {
-		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must name the store as https://HOST[:PORT]")
+	if err != nil || base.Scheme != "https" && base.Scheme != "http" || base.Host == "" || base.User != nil || base.RawQuery != "" {
+		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must name the store as https://HOST[:PORT][/PATH]")
+	}
+	root := strings.TrimSuffix(path.Clean("/"+base.Path), "/") + "/"
+	if root == "/"+name+"/" { // some consoles show this URL, with which the bucket's name would become a folder
+		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must not end with the bucket's name: remove it there")
 	}
 	// A proxy may drop the default port from the host, which is signed.
 	base.Host = strings.TrimSuffix(base.Host, map[string]string{"http": ":80", "https": ":443"}[base.Scheme])
 	b = &Bucket{name: name, credentialsFile: c.CredentialsFile,
 		region: cmp.Or(c.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*base), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
-		base:   url.URL{Scheme: base.Scheme, Host: base.Host, Path: "/" + name + "/"}}
+		base:   url.URL{Scheme: base.Scheme, Host: base.Host, Path: root + name + "/"}}
 	if c.VirtualHost {
-		b.base.Host, b.base.Path = name+"."+base.Host, "/"
+		b.base.Host, b.base.Path = name+"."+base.Host, root
 	}
 	b.client, err = newClient(cmp.Or(c.CAFile, os.Getenv("AWS_CA_BUNDLE")))
 	return b, key, err

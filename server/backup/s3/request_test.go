@@ -82,8 +82,10 @@ func TestAnswersToAnUpload(t *testing.T) {
 
 func TestAddressing(t *testing.T) {
 	for want, c := range map[string]Config{
-		"https://store.test/bucket/a%20b near session x":    {},
-		"http://bucket.other.test:9000/a%20b far session x": {Endpoint: "http://other.test:9000/", Region: "far", VirtualHost: true},
+		"https://store.test/bucket/a%20b near session x":               {},
+		"http://bucket.other.test:9000/a%20b far session x":            {Endpoint: "http://other.test:9000/", Region: "far", VirtualHost: true},
+		"https://other.test/storage/v1/s3/bucket/a%20b near session x": {Endpoint: "https://other.test/storage/v1/s3/"},
+		"https://bucket.other.test/s3/a%20b near session x":            {Endpoint: "https://other.test/s3", VirtualHost: true},
 	} {
 		b, s := scripted(t, c, stored)
 		if err := b.Put(t.Context(), "a b", strings.NewReader("x")); err != nil || s.requests[0] != want {

@@ -78,6 +78,7 @@ func TestWrongEndpoints(t *testing.T) {
 	}
 	for want, endpoint := range map[string]string{
 		"must name the store": "",
+		"the bucket's name":   c.Endpoint + "/bucket",
 		"--s3-ca-file":        c.Endpoint,
 		"answers 307":         answering(http.StatusTemporaryRedirect, ""),
 		"cannot be read":      answering(http.StatusOK, "<html></html>"),
