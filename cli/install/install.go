@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -75,6 +76,11 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 		return nil, err
 	}
 	_ = i.systemctl(ctx, "kill", "--signal=HUP", "systemd-logind") // it may not run
+	first := i.systemctl(ctx, "is-enabled", services[0].unit()) != nil
+	if first && slices.ContainsFunc(services, Service.RunsPods) && i.systemctl(ctx, "is-active", "systemd-networkd") == nil {
+		// A restart could cut the connection over which this command runs.
+		_, _ = fmt.Fprintln(i.Out, "systemd-networkd may remove Holt's routes for a moment, until you reboot or run: systemctl restart systemd-networkd")
+	}
 	for _, s := range services {
 		if err := i.start(ctx, s.unit(), changed || !i.runs(ctx, s.unit(), program)); err != nil {
 			return nil, err

@@ -130,6 +130,16 @@ func TestARewrittenConfigurationKeepsItsValues(t *testing.T) {
 	m.equal("agent: true\nname: \"007\"\noidc-client-id: \"123456789012345678901\"\nport: 7000\nvirtual-ip: 10.0.0.10\n", m.files()[configFile("server")])
 }
 
+func TestTheFirstInstallAsksForARestartOfNetworkd(t *testing.T) {
+	for running, want := range map[string]int{"systemd-networkd": 1, "NetworkManager": 0} {
+		m, out := newMachine(t), &strings.Builder{}
+		m.enabled, m.Out = []string{running}, out
+		m.install("holt@server")
+		m.install()
+		m.equal(want, strings.Count(out.String(), "systemctl restart systemd-networkd"))
+	}
+}
+
 func TestOnlyRootReadsTheToken(t *testing.T) {
 	utf16 := "\xff\xfe" + strings.Join(strings.Split(agentToken+"\r\n", ""), "\x00") + "\x00"
 	for _, saved := range []string{"\xef\xbb\xbf" + agentToken + "\r\n", utf16} {
