@@ -47,6 +47,8 @@ type trial struct {
 	Installed string        `json:"installed"`
 	DataDir   string        `json:"dataDir"`
 	Timeout   time.Duration `json:"timeout"`
+	// Displaced says that the installed file was another binary than the running one, and was overwritten.
+	Displaced bool `json:"displaced,omitempty"`
 }
 
 func (f folder) trial() (t trial, err error) {
@@ -57,8 +59,12 @@ func (f folder) trial() (t trial, err error) {
 	return t, err
 }
 
-func noteFailure(dataDir, reason string) error {
-	return datadir.WriteFile(filepath.Join(dataDir, failureFile), []byte(reason))
+func (t trial) noteFailure(reason string) error {
+	if t.Displaced {
+		reason += "; " + t.Installed + " held a binary that this process had not run, and is the old binary again: " +
+			"if a package brought that binary, reinstall the package"
+	}
+	return datadir.WriteFile(filepath.Join(t.DataDir, failureFile), []byte(reason))
 }
 
 func checkSpace(dir string, size int64) error {
@@ -100,7 +106,18 @@ func (w *syncingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// installRunning makes the running binary the installed one. They differ after the upgrade of another process of the machine.
+// differs reports whether the file has other content than the running binary.
+func (p *Process) differs(path string) bool {
+	if info, err := os.Stat(path); err != nil || isFile(runningBinary, info) {
+		return false
+	}
+	sum, _ := sumFile(path) // an unreadable file differs
+	running, _ := p.runningSum()
+	return sum != running
+}
+
+// installRunning makes the running binary the installed one. They differ after the upgrade of a package, or of another
+// process of the machine.
 func installRunning(f folder, installed string) error {
 	info, err := os.Stat(installed)
 	if errors.Is(err, fs.ErrNotExist) || isFile(runningBinary, info) {

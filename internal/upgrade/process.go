@@ -72,8 +72,10 @@ func New(cfg Config) (*Process, error) {
 	return p, os.Unsetenv(trialVariable)
 }
 
-func sumRunning() (string, error) {
-	f, err := os.Open(runningBinary)
+func sumRunning() (string, error) { return sumFile(runningBinary) }
+
+func sumFile(path string) (string, error) {
+	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}

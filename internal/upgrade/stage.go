@@ -85,10 +85,12 @@ func (p *Process) beginTrial(sum string, timeout time.Duration) error {
 	if err != nil {
 		return err
 	}
-	record, err := json.Marshal(trial{PID: os.Getpid(), Args: os.Args, Previous: previous, Installed: p.installed, DataDir: p.cfg.DataDir, Timeout: timeout})
+	t := trial{PID: os.Getpid(), Args: os.Args, Previous: previous, Installed: p.installed, DataDir: p.cfg.DataDir, Timeout: timeout,
+		Displaced: p.differs(p.installed)}
+	record, err := json.Marshal(t)
 	if err == nil {
 		err = errors.Join(installRunning(p.folder, p.installed), datadir.Put(p.folder.record(), record),
-			noteFailure(p.cfg.DataDir, "the process or its machine was stopped during the upgrade"))
+			t.noteFailure("the process or its machine was stopped during the upgrade"))
 	}
 	if err == nil {
 		watchdog := exec.Cmd{Path: runningBinary, Args: []string{os.Args[0], "upgrade", "watchdog", string(p.folder)},

@@ -169,6 +169,7 @@ func TestAFailedBinaryGoesBack(t *testing.T) {
 				m.start("", c.systemd)
 			}
 			m.want("old", c.failure)
+			m.want("old", "reinstall the package")
 		})
 	}
 }

@@ -42,7 +42,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 		return nil
 	}
 	log.Error("the upgrade has failed, and the old binary returns", "error", reason)
-	if err := noteFailure(t.DataDir, reason); err != nil {
+	if err := t.noteFailure(reason); err != nil {
 		log.Warn("the failure could not be recorded", "error", err)
 	}
 	endParent(ctx, t.PID, syscall.SIGTERM, termWait)
