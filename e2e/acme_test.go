@@ -71,7 +71,7 @@ func TestACME(t *testing.T) {
 		return netip.MustParseAddr(s.c.Agents()[crc32.ChecksumIEEE([]byte(host))%s.inDNS.Load()].Address)
 	}})
 	_ = t.Run("orders during faults", s.ordersDuringFaults) && t.Run("renewal under load", s.renewalUnderLoad) &&
-		t.Run("gateway", s.gateway) && t.Run("status", s.status)
+		t.Run("gateway", s.gateway) && t.Run("wildcard", s.wildcard) && t.Run("status", s.status)
 }
 
 func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
@@ -216,6 +216,22 @@ func (s *acmeScenario) gateway(t *testing.T) {
 	}))
 }
 
+func (s *acmeScenario) wildcard(t *testing.T) {
+	secrets := corev1.SchemeGroupVersion.WithResource("secrets")
+	if err := s.c.API.Create(t.Context(), secrets, s.ca.Names.Settings("home.test", "{home.test: {}}")); err == nil || !strings.Contains(err.Error(), "must list a namespace") {
+		t.Fatalf("a domain without namespaces: %v", err)
+	}
+	testkit.Must(t, s.c.API.Create(t.Context(), secrets, s.ca.Names.Settings("home.test", "{home.test: {wildcard-namespaces: [acme]}}")))
+	s.create(t, strings.ReplaceAll(fmt.Sprintf(acmeIngress, acmeHosts), fmt.Sprintf("site-%d.test", acmeHosts), `"*.home.test"`))
+	s.awaitTrusted(t, "any.home.test")
+	testkit.Must(t, harness.Await(within(t, bound), "the record is removed", func(context.Context) error {
+		if left := s.ca.Names.TXT(); left != nil {
+			return fmt.Errorf("the DNS has %v", left)
+		}
+		return nil
+	}))
+}
+
 // status ends with one server, which is not the server of the current context.
 func (s *acmeScenario) status(t *testing.T) {
 	text := holt(t, "status", "--all", "--kubeconfig", s.c.Local.Kubeconfig())
@@ -230,7 +246,7 @@ func (s *acmeScenario) status(t *testing.T) {
 	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
 		var r overview.Report
 		testkit.Must(t, json.Unmarshal([]byte(holt(t, "status", "-o", "json", "--kubeconfig", s.c.Local.Kubeconfig())), &r))
-		if text = r.Text(false); !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+1 {
+		if text = r.Text(false); !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+2 {
 			return errors.New(text)
 		}
 		return nil

@@ -27,7 +27,7 @@ import (
 
 // Options describe the test's network.
 type Options struct {
-	// Address is where the CA listens.
+	// Address is where the CA and its name server listen.
 	Address netip.Addr
 	// Resolve returns a host's IPv4 address, or the zero Addr if the host has no DNS record.
 	Resolve           func(host string) netip.Addr
@@ -61,7 +61,7 @@ func Start(t testing.TB, o Options) *CA {
 	t.Helper()
 	starting.Lock()
 	defer starting.Unlock()
-	names := StartNameServer(t, o.Resolve)
+	names := startNameServer(t, o.Address, o.Resolve)
 	cmd := exec.Command("go", "run", "-race=false", "github.com/holt-project/holt/internal/testkit/acmetest/pebble", "-dns="+names.Address,
 		fmt.Sprint("-http-port=", o.HTTPPort), fmt.Sprint("-tls-port=", o.TLSPort), "-eab-key-id="+o.KeyID, "-eab-hmac-key="+o.MACKey)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=10", "PEBBLE_AUTHZREUSE=0")

@@ -22,7 +22,7 @@ const (
 	KeySecret = "c2VjcmV0IG9mIHRoZSB0ZXN0"
 )
 
-// NameServer answers for all zones, on loopback, and takes updates by RFC 2136. It is safe for concurrent use.
+// NameServer answers for all zones, and takes updates by RFC 2136. It is safe for concurrent use.
 type NameServer struct {
 	Address string
 	// RefuseAdding and RefuseRemoving fail updates. Hide leaves TXT records out of answers, as a slow secondary does.
@@ -35,9 +35,9 @@ type NameServer struct {
 	records []dns.RR
 }
 
-// StartNameServer serves until the test ends. resolve gives the answers for A.
-func StartNameServer(t testing.TB, resolve func(host string) netip.Addr) *NameServer {
-	listener, packets := listenTwice(t)
+// startNameServer serves until the test ends. resolve gives the answers for A.
+func startNameServer(t testing.TB, address netip.Addr, resolve func(host string) netip.Addr) *NameServer {
+	listener, packets := listenTwice(t, address)
 	s := &NameServer{Address: listener.Addr().String(), resolve: resolve}
 	var serving sync.WaitGroup
 	for _, server := range []*dns.Server{{Listener: listener}, {PacketConn: packets}} {
@@ -54,9 +54,9 @@ func StartNameServer(t testing.TB, resolve func(host string) netip.Addr) *NameSe
 }
 
 // listenTwice finds a port that is free for TCP and UDP.
-func listenTwice(t testing.TB) (net.Listener, net.PacketConn) {
+func listenTwice(t testing.TB, address netip.Addr) (net.Listener, net.PacketConn) {
 	for tries := 0; ; tries++ {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		listener, err := net.Listen("tcp", netip.AddrPortFrom(address, 0).String())
 		must(t, err)
 		packets, err := net.ListenPacket("udp", listener.Addr().String())
 		if err == nil || tries == 100 {
