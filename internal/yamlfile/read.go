@@ -74,7 +74,7 @@ func Bool(text string) (value, ok bool) {
 var advice = []struct{ phrase, text string }{
 	{"unknown anchor", "a value begins with *, which refers to an anchor that the file does not have: put the value in quotes"},
 	{"alphabetic or numeric", `a key or a value begins with * or &: put it in quotes, as in "*"`},
-	{"cannot start any token", "indent with spaces instead of tabs, and put a value that begins with @, % or ` in quotes"},
+	{"cannot start any token", "indent with spaces instead of tabs, and put a value that begins with @, % or ` in quotes; remove lines of ```"},
 	{"tab character", "indent with spaces instead of tabs"},
 	{"mapping values are not allowed", "check the indentation and the space after each key's colon, and put a value with a colon in quotes"},
 	{"expected key", "check the indentation and the quotes, from this line on"},

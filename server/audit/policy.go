@@ -81,7 +81,7 @@ func Parse(data []byte) (*Policy, error) {
 		return nil, err
 	}
 	if p.APIVersion != apiVersion || p.Kind != kindPolicy {
-		return nil, fmt.Errorf("it is a %s of %s, and must be a %s of %s", p.Kind, p.APIVersion, kindPolicy, apiVersion)
+		return nil, fmt.Errorf("it is a %q of %q, and must be a %s of %s", p.Kind, p.APIVersion, kindPolicy, apiVersion)
 	}
 	return &p, p.validate()
 }
