@@ -19,7 +19,8 @@ var ErrFurtherDocument = errors.New("a second document begins here, and only one
 // number or a boolean only if that prints as it was typed.
 func Unmarshal(data []byte, into any) error { return unmarshal(data, into, &converter{}) }
 
-// UnmarshalShared is Unmarshal for a file that other programs read too. It allows unknown and repeated keys.
+// UnmarshalShared is Unmarshal for a file that other programs read too. It allows unknown and repeated keys,
+// and reads only the first document, as they do.
 func UnmarshalShared(data []byte, into any) error {
 	return unmarshal(data, into, &converter{lenient: true})
 }
@@ -45,7 +46,7 @@ func unmarshal(data []byte, into any, c *converter) error {
 		if err == nil {
 			err = assign(value, into)
 		}
-		if err != nil {
+		if err != nil || c.lenient {
 			return err
 		}
 	}

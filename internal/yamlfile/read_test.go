@@ -86,7 +86,7 @@ func TestTheFirstDocumentIsReadBesideTheError(t *testing.T) {
 
 func TestASharedFileMayHaveOtherKeys(t *testing.T) {
 	var got login
-	if err := yamlfile.UnmarshalShared([]byte("password: a\nnewer: [1]\npassword: 007"), &got); err != nil || got.Password != "007" {
+	if err := yamlfile.UnmarshalShared([]byte("password: a\nnewer: [1]\npassword: 007\n---\npassword: b"), &got); err != nil || got.Password != "007" {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
