@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/agent/shutdown"
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/agent/stats"
+	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
@@ -32,8 +33,10 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 	meter := stats.New(stats.Config{
 		Node: cfg.Name, Data: cfg.DataDir, Images: cfg.data("images"), Pods: cluster.Pods,
 		// Servers know static pods by their mirrors.
-		Group:  func(pod *corev1.Pod) string { return oci.Group(cfg.CgroupRoot, static.Original(pod)) },
-		Places: func(pod *corev1.Pod) stats.Places { return stats.Places(manager.Places(static.Original(pod))) },
+		Group:            func(pod *corev1.Pod) string { return oci.Group(cfg.CgroupRoot, static.Original(pod)) },
+		Places:           func(pod *corev1.Pod) stats.Places { return stats.Places(manager.Places(static.Original(pod))) },
+		Claims:           func(pod *corev1.Pod) []stats.Claim { return claimsOf(static.Original(pod), manager) },
+		NetworkNamespace: func(pod *corev1.Pod) string { return manager.NetworkNamespace(static.Original(pod).UID) },
 	}, cfg.Log)
 	evictor, err := eviction.New(cfg.Eviction, eviction.Parts{
 		Meter: meter, Pods: manager, List: cluster.Pods, Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
@@ -50,6 +53,16 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 		Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
 	}, cfg.Log)
 	return &health{meter: meter, eviction: evictor, shutdown: down, traffic: traffic}, nil
+}
+
+func claimsOf(pod *corev1.Pod, manager *pods.Manager) (claims []stats.Claim) {
+	for i := range pod.Spec.Volumes {
+		v := &pod.Spec.Volumes[i]
+		if name, _ := volume.ClaimName(pod, v); name != "" {
+			claims = append(claims, stats.Claim{Volume: v.Name, Name: name, Dir: manager.VolumeDir(pod.UID, v.Name)})
+		}
+	}
+	return claims
 }
 
 func (h *health) start(t *tasks) {

@@ -1,79 +1,140 @@
 package stats
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
+	"github.com/vishvananda/netlink"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/agent/shim/cgroup"
 )
 
-// ofImage are labels of cAdvisor that dashboards select by: image is empty for what is no container there.
-var ofImage = []string{"container", "image", "namespace", "pod"}
+// cadvisorSeries is one of cAdvisor's metrics.
+type cadvisorSeries struct {
+	desc *prometheus.Desc
+	kind prometheus.ValueType
+}
+
+func cadvisorMetric(name, help string, more ...string) cadvisorSeries {
+	s := cadvisorSeries{kind: prometheus.GaugeValue,
+		desc: prometheus.NewDesc("container_"+name, help, append([]string{"container", "id", "image", "name", "namespace", "pod"}, more...), nil)}
+	if strings.HasSuffix(name, "_total") {
+		s.kind = prometheus.CounterValue
+	}
+	return s
+}
 
 var (
-	imageCPU = prometheus.NewDesc("container_cpu_usage_seconds_total", "Cumulative cpu time consumed in seconds",
-		append([]string{"cpu"}, ofImage...), nil)
-	imageUsage   = prometheus.NewDesc("container_memory_usage_bytes", "Current memory usage in bytes", ofImage, nil)
-	imageWorking = prometheus.NewDesc("container_memory_working_set_bytes", "Current working set in bytes", ofImage, nil)
-	imageRSS     = prometheus.NewDesc("container_memory_rss", "Size of RSS in bytes", ofImage, nil)
+	cpuUsage         = cadvisorMetric("cpu_usage_seconds_total", "Cumulative cpu time consumed in seconds", "cpu")
+	cpuPeriods       = cadvisorMetric("cpu_cfs_periods_total", "Periods of the CPU limit in which the container ran")
+	cpuThrottled     = cadvisorMetric("cpu_cfs_throttled_periods_total", "Periods in which the container reached its CPU limit")
+	cpuThrottledTime = cadvisorMetric("cpu_cfs_throttled_seconds_total", "Time that the container has waited at its CPU limit")
+
+	memoryUsage   = cadvisorMetric("memory_usage_bytes", "Current memory usage in bytes")
+	memoryWorking = cadvisorMetric("memory_working_set_bytes", "Current working set in bytes")
+	memoryRSS     = cadvisorMetric("memory_rss", "Size of RSS in bytes")
+	memoryCache   = cadvisorMetric("memory_cache", "Page cache in bytes")
+	memorySwap    = cadvisorMetric("memory_swap", "Swap usage in bytes")
+
+	diskReads   = cadvisorMetric("fs_reads_total", "Read requests to a block device", "device")
+	diskWrites  = cadvisorMetric("fs_writes_total", "Write requests to a block device", "device")
+	diskRead    = cadvisorMetric("fs_reads_bytes_total", "Bytes read from a block device", "device")
+	diskWritten = cadvisorMetric("fs_writes_bytes_total", "Bytes written to a block device", "device")
+
+	receivedBytes   = cadvisorMetric("network_receive_bytes_total", "Bytes that the pod has received", "interface")
+	receivedPackets = cadvisorMetric("network_receive_packets_total", "Packets that the pod has received", "interface")
+	receiveDrops    = cadvisorMetric("network_receive_packets_dropped_total", "Packets dropped while receiving", "interface")
+	receiveErrors   = cadvisorMetric("network_receive_errors_total", "Errors while receiving", "interface")
+	sentBytes       = cadvisorMetric("network_transmit_bytes_total", "Bytes that the pod has sent", "interface")
+	sentPackets     = cadvisorMetric("network_transmit_packets_total", "Packets that the pod has sent", "interface")
+	sendDrops       = cadvisorMetric("network_transmit_packets_dropped_total", "Packets dropped while sending", "interface")
+	sendErrors      = cadvisorMetric("network_transmit_errors_total", "Errors while sending", "interface")
 )
 
 // cadvisor shows what containers take to the dashboards that ask kubelets for /metrics/cadvisor.
-type cadvisor struct {
-	latest func() *nodestats.Summary
-	pods   func() []*corev1.Pod
-}
+type cadvisor struct{ meter *Meter }
 
-// Describe implements prometheus.Collector.
-func (c cadvisor) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{imageCPU, imageUsage, imageWorking, imageRSS} {
-		out <- d
-	}
-}
+// Describe describes nothing, because a call of Collect would measure.
+func (cadvisor) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c cadvisor) Collect(out chan<- prometheus.Metric) {
-	images := c.images()
-	for _, p := range c.latest().Pods {
-		for _, k := range p.Containers {
-			c.container(out, k, k.Name, images[p.PodRef.UID][k.Name], p.PodRef.Namespace, p.PodRef.Name)
+	d, devices := c.meter.latestDetails(), deviceNames{}
+	for _, a := range d.attempts {
+		_, id, _ := strings.Cut(a.status.ContainerID, "://")
+		s := samples{out, a.CPU.Time.Time, []string{a.Name, a.group.Path(), a.status.Image, id, a.pod.Namespace, a.pod.Name}}
+		s.add(cpuUsage, time.Duration(*a.CPU.UsageCoreNanoSeconds).Seconds(), "total")
+		s.add(memoryUsage, float64(*a.Memory.UsageBytes))
+		s.add(memoryWorking, float64(*a.Memory.WorkingSetBytes))
+		s.add(memoryRSS, float64(*a.Memory.RSSBytes))
+		if counters, ok := d.counters[a.group.Path()]; ok {
+			s.at = d.at
+			s.counters(counters, devices)
+		}
+	}
+	for _, pod := range d.pods {
+		if link := d.links[pod.UID]; link != nil { // a sandbox has no container and no image
+			samples{out, d.at, []string{"", c.meter.cfg.Group(pod), "", string(pod.UID), pod.Namespace, pod.Name}}.link(link)
 		}
 	}
 }
 
-func (cadvisor) container(out chan<- prometheus.Metric, k nodestats.Container, labels ...string) {
-	if k.CPU != nil && k.CPU.UsageCoreNanoSeconds != nil {
-		seconds := time.Duration(*k.CPU.UsageCoreNanoSeconds).Seconds()
-		all := append([]string{"total"}, labels...)
-		out <- prometheus.NewMetricWithTimestamp(k.CPU.Time.Time, prometheus.MustNewConstMetric(imageCPU, prometheus.CounterValue, seconds, all...))
+// samples sends the values of one container or sandbox.
+type samples struct {
+	out    chan<- prometheus.Metric
+	at     time.Time
+	labels []string
+}
+
+func (s samples) add(series cadvisorSeries, value float64, more ...string) {
+	s.out <- prometheus.NewMetricWithTimestamp(s.at,
+		prometheus.MustNewConstMetric(series.desc, series.kind, value, slices.Concat(s.labels, more)...))
+}
+
+func (s samples) counters(c cgroup.Counters, devices deviceNames) {
+	s.add(memoryCache, float64(c.Cache))
+	if c.Swap != nil {
+		s.add(memorySwap, float64(*c.Swap))
 	}
-	if k.Memory == nil {
-		return
+	if c.Periods > 0 {
+		s.add(cpuPeriods, float64(c.Periods))
+		s.add(cpuThrottled, float64(c.ThrottledPeriods))
+		s.add(cpuThrottledTime, c.Throttled.Seconds())
 	}
-	for d, bytes := range map[*prometheus.Desc]*uint64{
-		imageUsage: k.Memory.UsageBytes, imageWorking: k.Memory.WorkingSetBytes, imageRSS: k.Memory.RSSBytes,
+	for number, io := range c.Disks {
+		if device := devices.of(number); device != "" {
+			s.add(diskReads, float64(io.Reads), device)
+			s.add(diskWrites, float64(io.Writes), device)
+			s.add(diskRead, float64(io.ReadBytes), device)
+			s.add(diskWritten, float64(io.WrittenBytes), device)
+		}
+	}
+}
+
+func (s samples) link(l *netlink.LinkStatistics) {
+	for series, value := range map[cadvisorSeries]uint64{
+		receivedBytes: l.RxBytes, receivedPackets: l.RxPackets, receiveDrops: l.RxDropped, receiveErrors: l.RxErrors,
+		sentBytes: l.TxBytes, sentPackets: l.TxPackets, sendDrops: l.TxDropped, sendErrors: l.TxErrors,
 	} {
-		if bytes != nil {
-			out <- prometheus.NewMetricWithTimestamp(k.Memory.Time.Time, prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(*bytes), labels...))
-		}
+		s.add(series, float64(value), podLink)
 	}
 }
 
-// images are those of all containers, by pod and name.
-func (c cadvisor) images() map[types.UID]map[string]string {
-	all := map[types.UID]map[string]string{}
-	for _, pod := range c.pods() {
-		of := map[string]string{}
-		for _, list := range [][]corev1.ContainerStatus{pod.Status.ContainerStatuses, pod.Status.InitContainerStatuses,
-			pod.Status.EphemeralContainerStatuses} {
-			for i := range list {
-				of[list[i].Name] = list[i].Image
-			}
+// deviceNames caches the paths of block devices by MAJOR:MINOR.
+type deviceNames map[string]string
+
+// of returns a path such as /dev/sda, or "" for a device that was removed.
+func (n deviceNames) of(number string) string {
+	name, known := n[number]
+	if !known {
+		if target, err := os.Readlink("/sys/dev/block/" + number); err == nil {
+			name = "/dev/" + filepath.Base(target)
 		}
-		all[pod.UID] = of
+		n[number] = name
 	}
-	return all
+	return name
 }

@@ -18,9 +18,9 @@ func (m *Meter) Handler() http.Handler {
 	mux.HandleFunc("GET /stats/summary", m.summary)
 	for path, c := range map[string]prometheus.Collector{
 		"/metrics/resource": collector{m.latest},
-		"/metrics/cadvisor": cadvisor{m.latest, m.cfg.Pods},
+		"/metrics/cadvisor": cadvisor{m},
 	} {
-		registry := prometheus.NewPedanticRegistry()
+		registry := prometheus.NewRegistry()
 		registry.MustRegister(c)
 		// Two pods can have one name for a while, when one was deleted by force: the others are shown all the same.
 		mux.Handle("GET "+path, promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}))
@@ -28,9 +28,13 @@ func (m *Meter) Handler() http.Handler {
 	return mux
 }
 
-func (m *Meter) summary(w http.ResponseWriter, _ *http.Request) {
+func (m *Meter) summary(w http.ResponseWriter, r *http.Request) {
+	s := m.latest().Summary
+	if r.URL.Query().Get("only_cpu_and_memory") != "true" {
+		s = m.fullSummary()
+	}
 	w.Header().Set("Content-Type", "application/json")
-	if err := json.NewEncoder(w).Encode(m.latest()); err != nil {
+	if err := json.NewEncoder(w).Encode(s); err != nil {
 		m.log.Debug("answer with a summary", "error", err)
 	}
 }
@@ -50,7 +54,7 @@ var (
 )
 
 // collector shows the latest measurement to Prometheus, with its time.
-type collector struct{ latest func() *nodestats.Summary }
+type collector struct{ latest func() *measurement }
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {

@@ -36,20 +36,43 @@ type Config struct {
 	Pods func() []*corev1.Pod
 	// Places are where a pod has what on the disk.
 	Places func(*corev1.Pod) Places
+	// Claims lists the volumes of a pod that are made of claims.
+	Claims func(*corev1.Pod) []Claim
+	// NetworkNamespace is the file of a pod's network namespace.
+	NetworkNamespace func(*corev1.Pod) string
 	// Interval is the least time between two measurements; 0 stands for 10 s.
 	Interval time.Duration
 }
 
 // Meter measures.
 type Meter struct {
-	cfg   Config
-	log   *slog.Logger
-	disks disks
+	cfg    Config
+	log    *slog.Logger
+	disks  disks
+	claims claims
 
 	mu     sync.Mutex
-	last   *nodestats.Summary // guarded by mu; nil before the first
+	last   *measurement       // guarded by mu; nil before the first
 	at     time.Time          // of last; guarded by mu
 	before map[string]reading // sums of the last measurement, by group; guarded by mu
+
+	detailsMu sync.Mutex
+	details   *details // guarded by detailsMu; nil before the first
+}
+
+// measurement is a summary with the pods and containers that it is of. It is not changed once it is made.
+type measurement struct {
+	*nodestats.Summary
+	pods     []*corev1.Pod
+	attempts []attempt
+}
+
+// attempt is a running container with its CPU and memory.
+type attempt struct {
+	nodestats.Container
+	pod    *corev1.Pod
+	status *corev1.ContainerStatus
+	group  *cgroup.Group
 }
 
 // reading is a sum of processor time.
@@ -65,6 +88,7 @@ func New(cfg Config, log *slog.Logger) *Meter {
 	}
 	m := &Meter{cfg: cfg, log: log, before: map[string]reading{}}
 	m.disks.cfg = &m.cfg
+	m.claims = claims{cfg: &m.cfg, log: log, asked: make(chan struct{}, 1)}
 	return m
 }
 
@@ -73,6 +97,7 @@ func (m *Meter) Run(ctx context.Context) {
 	var walking sync.WaitGroup
 	defer walking.Wait()
 	walking.Go(func() { m.disks.run(ctx) })
+	go m.claims.run(ctx) // not waited for: a claim may be on a network file system that hangs
 	tick := time.NewTicker(quietly * m.cfg.Interval)
 	defer tick.Stop()
 	for {
@@ -86,7 +111,7 @@ func (m *Meter) Run(ctx context.Context) {
 }
 
 // latest is a summary that is at most an interval old.
-func (m *Meter) latest() *nodestats.Summary {
+func (m *Meter) latest() *measurement {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.last == nil || time.Since(m.at) >= m.cfg.Interval {
@@ -98,7 +123,7 @@ func (m *Meter) latest() *nodestats.Summary {
 
 // Look measures everything now, without rates. What pods have on the disk is as it was read last: that takes time.
 func (m *Meter) Look() *nodestats.Summary {
-	return m.newRound(nil).measure(m.Node())
+	return m.newRound(nil).measure(m.Node()).Summary
 }
 
 // Node measures what the node is short of, or not: a few system calls.
@@ -120,14 +145,15 @@ type round struct {
 	log          *slog.Logger
 	disks        *disks
 	before, sums map[string]reading
+	attempts     []attempt
 }
 
 func (m *Meter) newRound(before map[string]reading) *round {
 	return &round{cfg: &m.cfg, log: m.log, disks: &m.disks, before: before, sums: map[string]reading{}}
 }
 
-func (r *round) measure(node nodestats.Node) *nodestats.Summary {
-	s := &nodestats.Summary{Node: r.node(node), Pods: []nodestats.Pod{}}
+func (r *round) measure(node nodestats.Node) *measurement {
+	s := &measurement{Summary: &nodestats.Summary{Node: r.node(node), Pods: []nodestats.Pod{}}}
 	for _, pod := range r.cfg.Pods() {
 		measured, err := r.pod(pod)
 		if err != nil {
@@ -136,8 +162,9 @@ func (r *round) measure(node nodestats.Node) *nodestats.Summary {
 			}
 			continue
 		}
-		s.Pods = append(s.Pods, measured)
+		s.Pods, s.pods = append(s.Pods, measured), append(s.pods, pod)
 	}
+	s.attempts = r.attempts
 	return s
 }
 
@@ -176,41 +203,43 @@ func (r *round) pod(pod *corev1.Pod) (nodestats.Pod, error) {
 			out.Volumes = append(out.Volumes, nodestats.Volume{FS: *disk.volumes[name], Name: name})
 		}
 	}
-	attempts, err := group.Children()
+	children, err := group.Children()
 	if err != nil {
 		return out, err
 	}
-	for _, attempt := range attempts {
-		name, started, known := running(pod, attempt)
-		if !known {
+	for _, child := range children {
+		status := running(pod, child)
+		if status == nil {
 			continue
 		}
+		name, started := status.Name, status.State.Running.StartedAt
 		c := nodestats.Container{Name: name, StartTime: started}
 		if disk != nil {
 			c.Rootfs, c.Logs = disk.written[name], disk.logs[name]
 		}
-		if c.CPU, c.Memory, err = r.group(group.Child(attempt), started.Time); err == nil {
+		if c.CPU, c.Memory, err = r.group(group.Child(child), started.Time); err == nil {
 			out.Containers = append(out.Containers, c)
+			r.attempts = append(r.attempts, attempt{c, pod, status, group.Child(child)})
 		}
 	}
 	return out, nil
 }
 
-// running finds the container whose attempt a group is named after ("NAME-NUMBER"), if it runs.
-func running(pod *corev1.Pod, attempt string) (name string, started metav1.Time, ok bool) {
+// running finds the container whose attempt a group is named after ("NAME-NUMBER"), or nil unless it runs.
+func running(pod *corev1.Pod, attempt string) *corev1.ContainerStatus {
 	i := strings.LastIndex(attempt, "-")
 	if i < 0 {
-		return "", started, false
+		return nil
 	}
 	for _, list := range [][]corev1.ContainerStatus{pod.Status.ContainerStatuses, pod.Status.InitContainerStatuses,
 		pod.Status.EphemeralContainerStatuses} {
 		for j := range list {
 			if c := &list[j]; c.Name == attempt[:i] && c.State.Running != nil {
-				return c.Name, c.State.Running.StartedAt, true
+				return c
 			}
 		}
 	}
-	return "", started, false
+	return nil
 }
 
 // group measures one that was made at since. Until it is measured again, its rate is over all of its life, so that somebody

@@ -33,6 +33,9 @@ func TestMain(m *testing.M) {
 		if err == nil {
 			err = g.Add(os.Getpid())
 		}
+		if disk := os.Getenv("WORK_DISK"); disk != "" && err == nil {
+			err = work(disk, os.Getenv("WORK_FILE"))
+		}
 		if err != nil {
 			fmt.Println(err)
 			os.Exit(1)
@@ -52,7 +55,7 @@ func TestMain(m *testing.M) {
 }
 
 // busyPod is a pod with a container that takes all the processor time it can get.
-func busyPod(t *testing.T, root string) *corev1.Pod {
+func busyPod(t *testing.T, root string, prepare ...func(*cgroup.Group, *exec.Cmd)) *corev1.Pod {
 	uid := types.UID(fmt.Sprint(time.Now().UnixNano()))
 	g, err := cgroup.Open(fmt.Sprintf("%s/pod%s/work-3", root, uid))
 	if err != nil {
@@ -60,6 +63,9 @@ func busyPod(t *testing.T, root string) *corev1.Pod {
 	}
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), "BUSY_IN="+g.Path())
+	for _, p := range prepare {
+		p(g, cmd)
+	}
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +93,7 @@ func busyPod(t *testing.T, root string) *corev1.Pod {
 		t.Fatalf("join: %q, %v", said, err)
 	}
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "busy", UID: uid}}
-	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "work", Image: "busy:1", State: corev1.ContainerState{
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "work", Image: "busy:1", ContainerID: "holt://u.work-3", State: corev1.ContainerState{
 		Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}}}}
 	return pod
 }
@@ -111,7 +117,7 @@ func TestMeasuresContainers(t *testing.T) {
 			Files: map[string]string{"etc": written}}
 	}
 	m := stats.New(stats.Config{Node: "n1", Data: written, Images: written, Places: places, Group: group, Pods: func() []*corev1.Pod { return pods },
-		Interval: 20 * time.Millisecond}, slog.New(slog.DiscardHandler))
+		Claims: func(*corev1.Pod) []stats.Claim { return nil }, NetworkNamespace: noSandbox, Interval: 20 * time.Millisecond}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); m.Run(ctx) }()
@@ -121,7 +127,6 @@ func TestMeasuresContainers(t *testing.T) {
 	if c.Name != "work" || *c.CPU.UsageNanoCores == 0 || *c.Memory.WorkingSetBytes == 0 {
 		t.Errorf("summary %+v", s)
 	}
-	const mib = 1 << 20
 	if disk, v := *c.Rootfs.UsedBytes, s.Pods[0].Volumes; disk < 3*mib || disk > 4*mib || len(v) != 2 || v[1].Name != "v" ||
 		*v[1].UsedBytes < mib || *v[1].UsedBytes > 3*mib || *s.Pods[0].Disk.UsedBytes < 7*mib || *s.Pods[0].Disk.InodesUsed < 10 {
 		t.Errorf("on the disk: %d bytes, volumes %+v, all %+v", disk, v, s.Pods[0].Disk)
@@ -137,8 +142,9 @@ func TestMeasuresContainers(t *testing.T) {
 		}
 	}
 	_, text = ask(m, "/metrics/cadvisor")
-	for _, want := range []string{`container_cpu_usage_seconds_total{container="work",cpu="total",image="busy:1",namespace="default",pod="busy"} `,
-		`container_memory_working_set_bytes{container="work",image="busy:1",namespace="default",pod="busy"} `, "container_memory_rss{"} {
+	labels := `id="` + group(pods[0]) + `/work-3",image="busy:1",name="u.work-3",namespace="default",pod="busy"} `
+	for _, want := range []string{`container_cpu_usage_seconds_total{container="work",cpu="total",` + labels,
+		`container_memory_working_set_bytes{container="work",` + labels, "container_memory_rss{"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
 		}
@@ -157,13 +163,15 @@ func TestPodsOfOneNameHideNoOthers(t *testing.T) {
 		pods = append(pods, pod)
 	}
 	m := stats.New(stats.Config{Node: "n1", Data: "/", Images: "/", Pods: func() []*corev1.Pod { return pods },
-		Group: func(pod *corev1.Pod) string { return groups[pod] }}, slog.New(slog.DiscardHandler))
+		Group: func(pod *corev1.Pod) string { return groups[pod] }, NetworkNamespace: noSandbox}, slog.New(slog.DiscardHandler))
 	for _, path := range []string{"/metrics/resource", "/metrics/cadvisor"} {
 		if code, text := ask(m, path); code != 200 || !strings.Contains(text, `pod="busy"`) || !strings.Contains(text, `pod="other"`) {
 			t.Errorf("%s: %d\n%s", path, code, text)
 		}
 	}
 }
+
+func noSandbox(*corev1.Pod) string { return "/no/such/namespace" }
 
 func ask(m *stats.Meter, path string) (int, string) {
 	w := httptest.NewRecorder()

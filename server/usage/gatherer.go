@@ -116,7 +116,7 @@ func (g *Gatherer) fetch(ctx context.Context, node *corev1.Node) (*nodestats.Sum
 	if err != nil {
 		return nil, err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base.JoinPath("stats", "summary").String(), nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base.JoinPath("stats", "summary").String()+"?only_cpu_and_memory=true", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,9 @@ type Pod struct {
 	Containers []Container `json:"containers"`
 	CPU        *CPU        `json:"cpu,omitempty"`
 	Memory     *Memory     `json:"memory,omitempty"`
-	// Volumes are the emptyDirs on the disk.
+	// Network is nil for a pod in the host's network.
+	Network *Network `json:"network,omitempty"`
+	// Volumes are the emptyDirs on the disk, and the claims.
 	Volumes []Volume `json:"volume,omitempty"`
 	// Disk is what the pod takes of FS: what its containers have written, their logs, and its emptyDirs.
 	Disk      *FS        `json:"ephemeral-storage,omitempty"`
@@ -52,8 +54,31 @@ type Pod struct {
 
 // Volume is what a volume takes.
 type Volume struct {
-	FS   `json:",inline"`
-	Name string `json:"name"`
+	FS    `json:",inline"`
+	Name  string    `json:"name"`
+	Claim *ClaimRef `json:"pvcRef,omitempty"`
+}
+
+// ClaimRef names a PersistentVolumeClaim.
+type ClaimRef struct {
+	Name      string `json:"name"`
+	Namespace string `json:"namespace"`
+}
+
+// Network has a pod's link twice: as the default one, and in the list of all.
+type Network struct {
+	Time       metav1.Time `json:"time"`
+	Interface  `json:",inline"`
+	Interfaces []Interface `json:"interfaces"`
+}
+
+// Interface counts the traffic of a link.
+type Interface struct {
+	Name     string `json:"name"`
+	RxBytes  uint64 `json:"rxBytes"`
+	RxErrors uint64 `json:"rxErrors"`
+	TxBytes  uint64 `json:"txBytes"`
+	TxErrors uint64 `json:"txErrors"`
 }
 
 // Processes counts those of a pod.

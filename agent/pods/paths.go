@@ -1,0 +1,19 @@
+package pods
+
+import (
+	"path/filepath"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/shim/client"
+)
+
+// NetworkNamespace is the file of a pod's own network namespace. It exists while the pod has a sandbox.
+func (m *Manager) NetworkNamespace(uid types.UID) string {
+	return client.Open(podDir(m.cfg.RunDir, uid), m.log).NamespacePath("net")
+}
+
+// VolumeDir is where the node mounts a volume of a pod that is made of a claim.
+func (m *Manager) VolumeDir(uid types.UID, volume string) string {
+	return filepath.Join((&podFiles{dir: podDir(m.cfg.DataDir, uid)}).volumes(), volume)
+}
