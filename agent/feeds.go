@@ -68,6 +68,7 @@ func (tr *traffic) feedProxy(t *tasks, cluster *cluster) (fed <-chan struct{}) {
 		}
 		tr.proxy.UpdateTopology()
 		cluster.feed.Follow(ctx, func(changed []servicefeed.Entry) {
+			defer tr.syncs.observe(time.Now())
 			tr.proxy.Update(changed)
 			markFed()
 		})

@@ -34,7 +34,7 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 	}
 	handler := streams.Handler(streams.Config{
 		LogDir: cfg.data("logs"), Allow: streams.FromServer, Pods: desired.Pods,
-		Metrics: metrics(cfg.Name, cfg.Log, w.pods, proxy, sites), Probes: probeMetrics(w.pods), Stats: w.health.meter.Handler(),
+		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: w.health.meter.Handler(),
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision,
 		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize,
 	}, w.pods, cfg.Log)

@@ -27,6 +27,7 @@ type member struct {
 	identity *identity.Identity
 	ips      dualstack.Addrs // the node's address in each IP family of the cluster
 	api      *client.Client
+	requests *requestMetrics
 }
 
 // joinCluster needs a server only if the node has no valid certificate for its address. The caller closes the client.
@@ -41,7 +42,12 @@ func joinCluster(ctx context.Context, cfg *Config) (member, error) {
 		return member{}, err
 	}
 	api, err := id.NewClient()
-	return member{id, ips, api}, err
+	if err != nil {
+		return member{}, err
+	}
+	requests := newRequestMetrics()
+	api.Observe = requests.observe
+	return member{id, ips, api, requests}, nil
 }
 
 // startGossip joins the gossip of the servers that the client knows.

@@ -4,33 +4,95 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"runtime"
+	"strconv"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"k8s.io/apimachinery/pkg/util/version"
 
+	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/internal/pki"
 )
 
 // maxScrapes bounds the concurrent scrapes of each route.
 const maxScrapes = 4
 
-// metrics serves the resource usage of this process, its number of pods, and the metrics of parts. The names are the kubelet's.
-func metrics(node string, log *slog.Logger, manager *pods.Manager, parts ...prometheus.Collector) http.Handler {
+// metrics serves the metrics of this process and of its parts. The names are the kubelet's and kube-proxy's.
+func metrics(cfg *Config, self member, w *workloads, parts ...prometheus.Collector) http.Handler {
 	r := prometheus.NewRegistry()
-	name := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "kubelet_node_name", Help: "Always 1; the label is the node's name.", ConstLabels: prometheus.Labels{"node": node},
-	})
-	name.Set(1)
 	r.MustRegister(parts...)
-	r.MustRegister(name, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "kubelet_running_pods", Help: "Pods that have a worker: they are started, run, or are being ended.",
-		}, func() float64 { return float64(len(manager.Running())) }))
+	r.MustRegister(certificateMetrics(self.identity.Holder)...)
+	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		info("kubelet_node_name", "the node's name", prometheus.Labels{"node": cfg.Name}), buildInfo(),
+		w.pods, w.health.meter, w.health.eviction.Metrics(), w.health.traffic.syncs, self.requests.total, self.requests.times)
 	// The process of sites must not fail the whole scrape, as with a series that it sends twice.
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, ErrorHandling: promhttp.ContinueOnError,
-		ErrorLog: scrapeLog{log}})
+		ErrorLog: scrapeLog{cfg.Log}})
 }
+
+func info(name, what string, labels prometheus.Labels) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: "Always 1; the labels have " + what + ".", ConstLabels: labels},
+		func() float64 { return 1 })
+}
+
+func buildInfo() prometheus.Collector {
+	v := version.MustParse(node.KubeVersion)
+	return info("kubernetes_build_info", "the version of Kubernetes that the node behaves like", prometheus.Labels{
+		"major": fmt.Sprint(v.Major()), "minor": fmt.Sprint(v.Minor()), "git_version": node.KubeVersion,
+		"go_version": runtime.Version(), "compiler": runtime.Compiler, "platform": runtime.GOOS + "/" + runtime.GOARCH})
+}
+
+// certificateMetrics shows the node's certificate twice, because it is the kubelet's client and serving certificate in one.
+func certificateMetrics(identity *pki.Holder) (all []prometheus.Collector) {
+	for _, name := range []string{"kubelet_certificate_manager_client_ttl_seconds", "kubelet_certificate_manager_server_ttl_seconds"} {
+		all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: "Time until the node's certificate expires."},
+			func() float64 { return time.Until(identity.Certificate().NotAfter).Truncate(time.Second).Seconds() }))
+	}
+	for _, name := range []string{"kubelet_certificate_manager_client_expiration_renew_errors", "kubelet_server_expiration_renew_errors"} {
+		all = append(all, prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: "Failed renewals of the node's certificate."},
+			func() float64 { return float64(identity.RenewalFailures()) }))
+	}
+	return all
+}
+
+// requestMetrics counts the agent's requests to servers, as client-go does.
+type requestMetrics struct {
+	total *prometheus.CounterVec
+	times *prometheus.HistogramVec
+}
+
+func newRequestMetrics() *requestMetrics {
+	return &requestMetrics{
+		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "rest_client_requests_total", Help: "Requests to servers."},
+			[]string{"code", "method", "host"}),
+		prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "rest_client_request_duration_seconds",
+			Help: "Time until a server began to answer.", Buckets: []float64{0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 4, 8, 15, 30, 60}},
+			[]string{"verb", "host"}),
+	}
+}
+
+func (m *requestMetrics) observe(method, host string, code int, took time.Duration) {
+	label := "<error>"
+	if code != 0 {
+		label = strconv.Itoa(code)
+	}
+	m.total.WithLabelValues(label, method, host).Inc()
+	m.times.WithLabelValues(method, host).Observe(took.Seconds())
+}
+
+// syncMetrics times the updates of the proxy. One update covers both IP families, so kube-proxy's label for them is missing.
+type syncMetrics struct{ prometheus.Histogram }
+
+func newSyncMetrics() syncMetrics {
+	return syncMetrics{prometheus.NewHistogram(prometheus.HistogramOpts{Name: "kubeproxy_sync_proxy_rules_duration_seconds",
+		Help: "Time to put changed Services and endpoints in force.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 15)})}
+}
+
+func (m syncMetrics) observe(began time.Time) { m.Observe(time.Since(began).Seconds()) }
 
 type scrapeLog struct{ log *slog.Logger }
 

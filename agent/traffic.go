@@ -30,6 +30,7 @@ type traffic struct {
 	policies *networkpolicy.Enforcer
 	dns      *dns.Server
 	proxy    *proxy.Proxy
+	syncs    syncMetrics
 }
 
 // openTraffic sets up the node's network, and starts the proxy with the DNS server behind it. It takes the proxy's sockets
@@ -63,7 +64,7 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	}
 	t.afterStop(relay.CloseAndStore)
 	setSecrets := func(keys [][]byte) error { relay.SetSecrets(keys); return nil }
-	return &traffic{podNet, policies, names, relay}, self.identity.UseGossipKeys(setSecrets)
+	return &traffic{podNet, policies, names, relay, newSyncMetrics()}, self.identity.UseGossipKeys(setSecrets)
 }
 
 // newSites makes the server of Ingresses and Gateways. It takes the sockets that openTraffic has left in inherited.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -70,6 +71,8 @@ type Manager struct {
 	told     corev1.ResourceName // the resource of the last Event; belongs to Run
 	limits   time.Time           // when the pods' own limits were looked at last; belongs to Run
 
+	evictions *prometheus.CounterVec
+
 	mu         sync.Mutex
 	conditions []corev1.NodeConditionType // guarded by mu
 }
@@ -80,7 +83,7 @@ func New(s Settings, parts Parts, log *slog.Logger) (*Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Manager{settings: s, parts: parts, log: log, pressure: newPressure(thresholds, s.Transition)}, nil
+	return &Manager{settings: s, parts: parts, log: log, pressure: newPressure(thresholds, s.Transition), evictions: newEvictions(thresholds)}, nil
 }
 
 // Conditions are the pressures that the node is under, always in the same order.
@@ -203,7 +206,7 @@ func (m *Manager) evict(ctx context.Context, t Threshold) bool {
 	}
 	observed, _ := observationFor(t, m.signals(summary.Node))
 	why := message(t, observed, pod, usage[pod.UID])
-	m.end(ctx, grace, status.Failure{Reason: reason, Message: why, Disrupted: true}, pod)
+	m.end(ctx, t.Signal, grace, status.Failure{Reason: reason, Message: why, Disrupted: true}, pod)
 	return true
 }
 
@@ -215,9 +218,9 @@ func (m *Manager) endGreedy(ctx context.Context) bool {
 	usage := byUID(m.parts.Meter.Look())
 	any := false
 	for _, pod := range m.active(usage) {
-		if why := Overuse(pod, usage[pod.UID]); why != "" && !oci.Critical(pod) {
+		if signal, why := Overuse(pod, usage[pod.UID]); why != "" && !oci.Critical(pod) {
 			any = true
-			m.end(ctx, hardGrace, status.Failure{Reason: reason, Message: why}, pod)
+			m.end(ctx, signal, hardGrace, status.Failure{Reason: reason, Message: why}, pod)
 		}
 	}
 	return any
@@ -232,8 +235,9 @@ func (m *Manager) active(usage map[types.UID]nodestats.Pod) []*corev1.Pod {
 }
 
 // end ends a pod and waits for that, but not for ever.
-func (m *Manager) end(ctx context.Context, grace time.Duration, why status.Failure, pod *corev1.Pod) {
+func (m *Manager) end(ctx context.Context, signal Signal, grace time.Duration, why status.Failure, pod *corev1.Pod) {
 	m.log.Warn("a pod is evicted", "pod", pod.Namespace+"/"+pod.Name, "why", why.Message)
+	m.evictions.WithLabelValues(string(signal)).Inc()
 	t := time.NewTimer(grace + endWait)
 	defer t.Stop()
 	select {

@@ -3,6 +3,7 @@ package eviction_test
 import (
 	"context"
 	"log/slog"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -155,6 +158,12 @@ func TestMemoryRunsOut(t *testing.T) {
 		}
 		if !slices.Equal(m.told(), []string{"EvictionThresholdMet: Attempting to reclaim memory"}) {
 			t.Errorf("events %q", m.told())
+		}
+		registry, scrape := prometheus.NewRegistry(), httptest.NewRecorder()
+		registry.MustRegister(e.Metrics())
+		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
+		if !strings.Contains(scrape.Body.String(), `kubelet_evictions{eviction_signal="memory.available"} 1`+"\n") {
+			t.Errorf("the eviction is not counted:\n%s", scrape.Body)
 		}
 		besteffort, burstable := taker{name: "new"}.pod(), taker{name: "new", request: 1}.pod()
 		tolerant := besteffort.DeepCopy()

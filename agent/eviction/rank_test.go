@@ -139,7 +139,7 @@ func TestOwnLimitsOfTheDisk(t *testing.T) {
 		"Pod ephemeral local storage usage exceeds the total limit of containers 25Mi. ": use(26, 10, 11, 5),
 		`Container b exceeded its local ephemeral storage limit "5Mi". `:                 use(16, 10, 0, 6),
 	} {
-		if got := eviction.Overuse(pod, usage); got != want {
+		if _, got := eviction.Overuse(pod, usage); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

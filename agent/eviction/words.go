@@ -91,9 +91,9 @@ func bounded(pod *corev1.Pod) bool {
 	})
 }
 
-// Overuse returns the kubelet's message for a disk limit that the pod exceeds, or "". It checks the limits of emptyDirs, of
-// the whole pod and of each container. The kernel itself enforces the size of volumes in memory.
-func Overuse(pod *corev1.Pod, usage nodestats.Pod) string {
+// Overuse returns the kubelet's signal and message for a disk limit that the pod exceeds, or "". It checks the limits of emptyDirs,
+// of the whole pod and of each container. The kernel itself enforces the size of volumes in memory.
+func Overuse(pod *corev1.Pod, usage nodestats.Pod) (Signal, string) {
 	for _, v := range usage.Volumes {
 		for i := range pod.Spec.Volumes {
 			spec := &pod.Spec.Volumes[i]
@@ -101,13 +101,13 @@ func Overuse(pod *corev1.Pod, usage nodestats.Pod) string {
 				continue
 			}
 			if limit := spec.EmptyDir.SizeLimit; limit.Sign() > 0 && number(v.UsedBytes) > limit.Value() {
-				return fmt.Sprintf("Usage of EmptyDir volume %q exceeds the limit %q. ", v.Name, limit.String())
+				return emptyDirLimit, fmt.Sprintf("Usage of EmptyDir volume %q exceeds the limit %q. ", v.Name, limit.String())
 			}
 		}
 	}
 	limit := diskLimit(pod)
 	if !limit.IsZero() && takes(corev1.ResourceEphemeralStorage, usage) > limit.Value() {
-		return fmt.Sprintf("Pod ephemeral local storage usage exceeds the total limit of containers %s. ", limit.String())
+		return podLimit, fmt.Sprintf("Pod ephemeral local storage usage exceeds the total limit of containers %s. ", limit.String())
 	}
 	for _, c := range usage.Containers {
 		spec := find(pod, c.Name)
@@ -115,8 +115,8 @@ func Overuse(pod *corev1.Pod, usage nodestats.Pod) string {
 			continue
 		}
 		if limit := spec.Resources.Limits.StorageEphemeral(); !limit.IsZero() && onDisk(c) > limit.Value() {
-			return fmt.Sprintf("Container %s exceeded its local ephemeral storage limit %q. ", c.Name, limit.String())
+			return containerLimit, fmt.Sprintf("Container %s exceeded its local ephemeral storage limit %q. ", c.Name, limit.String())
 		}
 	}
-	return ""
+	return "", ""
 }

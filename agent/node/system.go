@@ -18,8 +18,8 @@ import (
 // maxPods is how many pods a node takes, as in Kubernetes.
 const maxPods = 110
 
-// kubeVersion is the version of Kubernetes whose nodes this one behaves like.
-const kubeVersion = "v1.37.2+holt"
+// KubeVersion is the version of Kubernetes whose nodes this one behaves like.
+const KubeVersion = "v1.37.2+holt"
 
 // systemInfo reads what the machine says of itself. What cannot be read stays empty, as it does in Kubernetes.
 func systemInfo(version string) corev1.NodeSystemInfo {
@@ -34,7 +34,7 @@ func systemInfo(version string) corev1.NodeSystemInfo {
 		OperatingSystem:         runtime.GOOS,
 		Architecture:            runtime.GOARCH,
 		ContainerRuntimeVersion: "holt://" + version,
-		KubeletVersion:          kubeVersion,
+		KubeletVersion:          KubeVersion,
 	}
 }
 

@@ -3,6 +3,7 @@ package pods
 import (
 	"log/slog"
 	"path/filepath"
+	"time"
 
 	"github.com/opencontainers/cgroups"
 	corev1 "k8s.io/api/core/v1"
@@ -24,6 +25,7 @@ const shimsPart = 4
 type nodeCgroups struct {
 	cfg     *Config
 	log     *slog.Logger
+	metrics *metrics
 	written map[cgroupSetting]uint64
 	failing map[cgroupSetting]bool // logged once
 }
@@ -69,6 +71,7 @@ func (c *nodeCgroups) set(path, name string, value uint64, write func(*cgroup.Gr
 	if c.written[setting] == value {
 		return
 	}
+	defer c.metrics.cgroupUpdated(time.Now())
 	group, err := cgroup.Open(path)
 	if err == nil {
 		err = write(group, value)

@@ -189,7 +189,7 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	callCtx, cancel := context.WithTimeout(ctx, 6*s.m.cfg.Timing.Call)
 	defer cancel()
 	end := s.m.starts.take(callCtx)
-	err = s.box.shim.Create(callCtx, request)
+	err = s.m.metrics.call("create_container", func() error { return s.box.shim.Create(callCtx, request) })
 	end()
 	var answer *protocol.Error
 	if errors.As(err, &answer) {
@@ -203,7 +203,7 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	}
 	failpoint.Here(failpoint.Created)
 	s.state.event(c.Name, corev1.EventTypeNormal, "Created", "Created container: "+c.Name)
-	err = s.box.shim.Start(callCtx, f.ID)
+	err = s.m.metrics.call("start_container", func() error { return s.box.shim.Start(callCtx, f.ID) })
 	if errors.As(err, &answer) && answer.Code == protocol.CodeRuntime {
 		if err := s.box.shim.Signal(callCtx, f.ID, int(unix.SIGKILL)); err != nil {
 			return 0, err
@@ -265,7 +265,7 @@ func (s *starter) clear(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.m.cfg.Timing.Call)
 	defer cancel()
-	if err := s.box.shim.Remove(ctx, id); err != nil {
+	if err := s.m.metrics.call("remove_container", func() error { return s.box.shim.Remove(ctx, id) }); err != nil {
 		return err
 	}
 	if err := os.Remove(s.state.messageFile(id)); err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -48,6 +48,7 @@ type Manager struct {
 	cgroups *nodeCgroups
 	// refresh is the revision of the last RefreshVolumes.
 	refresh atomic.Uint64
+	metrics *metrics
 
 	mu      sync.Mutex
 	workers map[types.UID]*worker // guarded by mu
@@ -59,10 +60,10 @@ func New(cfg Config, parts Parts, log *slog.Logger) *Manager {
 	m := &Manager{cfg: cfg, parts: parts, log: log, spares: client.NewSpares(cfg.ShimBinary), starts: newTurns(),
 		kick: make(chan struct{}, 1), workers: map[types.UID]*worker{}, allocations: newAllocations(cfg.Allocatable),
 		oomFloor: lowestOOMScore(), capabilities: ownCapabilities(), sysctls: cfg.Sysctls, appArmor: oci.NodeAppArmor(),
-		pages: hugepageSizes(), users: ranges{pods: map[uint32]types.UID{}}}
+		pages: hugepageSizes(), users: ranges{pods: map[uint32]types.UID{}}, metrics: newMetrics()}
 	m.admitter = &admitter{allocatable: cfg.Allocatable, nodeAdmits: parts.Admit,
 		decided: map[types.UID]decidedPod{}, waiting: map[types.UID]func(){}}
-	m.cgroups = &nodeCgroups{cfg: &m.cfg, log: log, written: map[cgroupSetting]uint64{}, failing: map[cgroupSetting]bool{}}
+	m.cgroups = &nodeCgroups{cfg: &m.cfg, log: log, metrics: m.metrics, written: map[cgroupSetting]uint64{}, failing: map[cgroupSetting]bool{}}
 	return m
 }
 

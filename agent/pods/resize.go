@@ -54,7 +54,7 @@ func (s *starter) resize(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.m.cfg.Timing.Call)
 	defer cancel()
-	err := s.box.shim.Update(ctx, f.ID, oci.Changed(pod, c))
+	err := s.m.metrics.call("update_container", func() error { return s.box.shim.Update(ctx, f.ID, oci.Changed(pod, c)) })
 	var refused *protocol.Error
 	if errors.As(err, &refused) {
 		s.state.rec.Facts.Resize = &corev1.PodCondition{Type: corev1.PodResizeInProgress, Status: corev1.ConditionTrue,

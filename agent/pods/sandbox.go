@@ -104,7 +104,7 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 	}
 	defer box.m.starts.take(ctx)()
 	p.Until = box.permit.latest()
-	shim, err := client.Start(ctx, client.Launch{Binary: box.m.cfg.ShimBinary, Dir: box.state.runs, Pod: p, Spares: box.m.spares}, box.state.log)
+	shim, err := box.m.metrics.startShim(ctx, client.Launch{Binary: box.m.cfg.ShimBinary, Dir: box.state.runs, Pod: p, Spares: box.m.spares}, box.state.log)
 	failpoint.Here(failpoint.ShimStarted)
 	if err == nil {
 		err = box.tellLatest(ctx)

@@ -254,7 +254,7 @@ func (k *containerKiller) kill(ctx context.Context, c *corev1.Container, f *stat
 func (k *containerKiller) signal(ctx context.Context, f *status.Container, number unix.Signal) error {
 	ctx, cancel := context.WithTimeout(ctx, k.timing.Call)
 	defer cancel()
-	return k.box.shim.Signal(ctx, f.ID, int(number))
+	return k.box.m.metrics.call("stop_container", func() error { return k.box.shim.Signal(ctx, f.ID, int(number)) })
 }
 
 // forget drops the progress of an attempt that has ended.
@@ -292,7 +292,7 @@ func (t *terminator) release(ctx context.Context) error {
 	if t.box.shim != nil {
 		shutdown, cancel := context.WithTimeout(ctx, 6*t.m.cfg.Timing.Call)
 		defer cancel()
-		if err := t.box.shim.Shutdown(shutdown); err != nil && !errors.Is(err, client.ErrGone) {
+		if err := t.m.metrics.call("stop_podsandbox", func() error { return t.box.shim.Shutdown(shutdown) }); err != nil && !errors.Is(err, client.ErrGone) {
 			t.state.log.Error("the shim does not end; it is ended by force", "error", err)
 		}
 		t.box.shim, t.box.watching = nil, nil

@@ -37,6 +37,7 @@ type worker struct {
 	terminator *terminator
 	writer     *statusWriter
 	retry      backoff
+	tally      tally
 }
 
 func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
@@ -52,10 +53,10 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}, deadline: loadShimDeadline(state.runs, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
 	volumes := &volumeKeeper{state: state, cfg: &m.cfg, refresh: &m.refresh,
-		set: volume.New(box.files.volumes(), m.parts.Sources, m.parts.Certificates)}
+		set: volume.New(box.files.volumes(), m.parts.Sources, m.parts.Certificates).Observed(m.metrics.volumeSetUp)}
 	writer := &statusWriter{cluster: m.parts.Cluster, log: log, settled: state.wakeUp, kick: make(chan struct{}, 1), retry: retry}
 	images := &puller{
-		images: m.parts.Images, timing: m.cfg.Timing, auth: pullSecrets(m.parts.Sources, log),
+		images: countedImages{m.parts.Images, m.metrics}, timing: m.cfg.Timing, auth: pullSecrets(m.parts.Sources, log),
 		event: state.event, wakeUp: state.wakeUp, group: &state.group, states: map[string]*pullState{},
 	}
 	return &worker{
@@ -99,7 +100,7 @@ func (w *worker) run(ctx context.Context) {
 		if syncCtx.Err() != nil {
 			syncCtx = w.syncContext(ctx)
 		}
-		wait, err := w.step(ctx, syncCtx)
+		wait, err := w.countedStep(ctx, syncCtx)
 		if errors.Is(err, errForgotten) {
 			return
 		}

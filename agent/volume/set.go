@@ -56,6 +56,7 @@ type Set struct {
 	tokens       map[sourceKey]heldToken
 	credentials  map[sourceKey]*credential
 	sizes        map[string]int // of the written files, by volume
+	observe      func(*corev1.Volume, time.Time, error)
 }
 
 // New makes the set of a pod whose volumes are below dir, a folder of its own.
@@ -85,7 +86,7 @@ func (s *Set) Make(ctx context.Context, pod *corev1.Pod, fields Fields) (Made, e
 	for i := range pod.Spec.Volumes {
 		v := &pod.Spec.Volumes[i]
 		t := typeOf(v)
-		place, next, err := t.setUp(ctx, request{set: s, pod: pod, volume: v, dir: filepath.Join(s.dir, v.Name), fields: fields})
+		place, next, err := s.setUp(ctx, t, request{set: s, pod: pod, volume: v, dir: filepath.Join(s.dir, v.Name), fields: fields})
 		made.Places[v.Name] = place
 		if err != nil {
 			errs = append(errs, fmt.Errorf("volume %q: %w", v.Name, err))

@@ -27,6 +27,9 @@ const maxResponse = 256 << 20
 type Client struct {
 	// Login may be nil. It must be set before the first request.
 	Login Login
+	// Observe, unless nil, is told of each request to a server, with the time until the answer's header. code is 0 without an
+	// answer. It must be set before the first request.
+	Observe func(method, host string, code int, took time.Duration)
 
 	mu      sync.RWMutex
 	servers []string // base URLs; guarded by mu, replaced and never changed
@@ -252,7 +255,7 @@ func (c *Client) sendTo(ctx context.Context, server string, r Request, header ht
 	if r.ContentType != "" {
 		req.Header.Set("Content-Type", r.ContentType)
 	}
-	if resp, err = c.http.Do(req); err != nil {
+	if resp, err = c.do(req); err != nil {
 		return nil, sent, err
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
@@ -260,6 +263,18 @@ func (c *Client) sendTo(ctx context.Context, server string, r Request, header ht
 		return nil, true, statusError(resp)
 	}
 	return resp, true, nil
+}
+
+func (c *Client) do(req *http.Request) (*http.Response, error) {
+	began, code := time.Now(), 0
+	resp, err := c.http.Do(req)
+	if err == nil {
+		code = resp.StatusCode
+	}
+	if c.Observe != nil {
+		c.Observe(req.Method, req.URL.Host, code, time.Since(began))
+	}
+	return resp, err
 }
 
 // encode returns a function that opens the body once more for each server. The http package closes what it gets.

@@ -34,6 +34,7 @@ type Holder struct {
 	changing sync.Mutex // held from reading the identity until it is replaced
 	current  atomic.Pointer[held]
 	clients  clients
+	failures atomic.Uint64
 }
 
 // held is an identity with its TLS configurations.
@@ -133,6 +134,7 @@ func (h *Holder) Keep(ctx context.Context, sign Signer, save func(Identity) erro
 		if !time.Now().Before(due) {
 			if err := h.Renew(ctx, sign, save); err != nil {
 				log.Warn("the certificate could not be renewed; it is tried again", "ends", h.ends(), "error", err)
+				h.failures.Add(1)
 				wait = renewalRetry
 			} else {
 				due = h.due()
@@ -144,6 +146,9 @@ func (h *Holder) Keep(ctx context.Context, sign Signer, save func(Identity) erro
 		}
 	}
 }
+
+// RenewalFailures counts the attempts of Keep that have failed.
+func (h *Holder) RenewalFailures() uint64 { return h.failures.Load() }
 
 func (h *Holder) ends() time.Time { return h.Certificate().NotAfter }
 

@@ -51,6 +51,9 @@ func TestHolderRenews(t *testing.T) {
 		if got := shown(t, server); got != first {
 			t.Error("the certificate has changed, though nobody signed one")
 		}
+		if h.RenewalFailures() == 0 {
+			t.Error("no failed renewal is counted")
+		}
 		answers.Store(true)
 		pass(time.Hour)
 		second := shown(t, server)
