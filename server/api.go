@@ -40,7 +40,6 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/managedfields"
 	"github.com/holt-project/holt/server/membership"
-	"github.com/holt-project/holt/server/metrics"
 	"github.com/holt-project/holt/server/overview"
 	"github.com/holt-project/holt/server/plan"
 	"github.com/holt-project/holt/server/raftlog"
@@ -155,7 +154,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 	if err != nil {
 		return nil, err
 	}
-	return handler, observed.register(metrics.NewState(m.store, m.kinds, m.raft), handler.Load)
+	return observed.metrics.WithClientCertificates(handler), observed.register(m, c, handler.Load)
 }
 
 // newJoins wires the routes that give nodes their certificates.

@@ -117,14 +117,14 @@ func serviceControllers(c *Config, site sites.Sites) []controllers.Controller {
 
 // otherControllers are the controllers that fit no other list.
 func otherControllers(cfg *Config, reg *kinds.Registry, issuer *tokens.Authority, webhooks admission.Dynamic,
-	c *clients) []controllers.Controller {
+	c *clients, scheduling scheduler.Meter) []controllers.Controller {
 	return append(keyControllers(issuer),
 		nodeipam.New(cfg.clusterCIDRs()...),
 		noderole.New(),
 		podgc.New(podgc.Threshold),
 		scheduler.NewWithWebhooks(func() bool {
 			return webhooks.MayCall(reg.ByStore("pods"), admission.Create, "binding")
-		}),
+		}, scheduling),
 		cronjob.New(),
 		ttlafterfinished.New(),
 		horizontalpodautoscaler.New(reg, c.usage, c.customMetrics),

@@ -29,7 +29,7 @@ const autoscalers = "horizontalpodautoscalers.autoscaling"
 // leaderServices returns the function that runs the leader's services for one term. That function returns once its ctx
 // and all services have ended.
 func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *clients, site sites.Sites, issuer *tokens.Authority,
-	chain admission.Chain, fields *managedfields.Tracker, loops *metrics.Loops) func(context.Context) {
+	chain admission.Chain, fields *managedfields.Tracker, meters *metrics.Set) func(context.Context) {
 	newWriter := func(steps admission.Chain) *writer.Writer {
 		admit := writer.AdmitBy(steps, m.store.View)
 		return writer.New(m.kinds, m.store.View, m.log(), fields, admit).WithDynamic(steps.Dynamic).WithLimits(steps.Limits)
@@ -40,7 +40,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		defer wg.Wait()
 		run := func(w controllers.Writer, list ...controllers.Controller) {
 			for _, loop := range list {
-				loop.Meter = loops.Loop(loop.Name)
+				loop.Meter = meters.Loops().Loop(loop.Name)
 				wg.Go(func() { controllers.Run(ctx, loop, m.store, w, cfg.Log) })
 			}
 		}
@@ -56,7 +56,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		wg.Go(func() { fencing.Run(ctx, fencingSupport(m.raft)) })
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool.Confirm)...)
 		run(newWriter(chain), workloadControllers(m.kinds)...)
-		run(newWriter(chain), otherControllers(cfg, m.kinds, issuer, chain.Dynamic, c)...)
+		run(newWriter(chain), otherControllers(cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
 		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,
 			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.VirtualIP) }}))
 		run(newWriter(chain), siteControllers(site)...)

@@ -121,7 +121,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	boot := bootstrap.New(bootstrap.Config{Kinds: m.kinds, Store: m.store, Raft: m.raft, Keys: m.keys,
 		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, ServiceCIDRs: cfg.serviceCIDRs(),
 		ServiceIP: cfg.serviceAddress(KubernetesAddress), Port: int32(cfg.Port), Log: cfg.Log}, creds.initial)
-	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics.Loops())
+	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics)
 	joiner := &membership.Joiner{Name: cfg.Name, Address: cfg.address(), DataDir: cfg.DataDir, Join: cfg.Join,
 		Store: m.store, Raft: m.raft, TLS: m.identity.ClientTLS, UpdateCertificate: renewal.matchConfig,
 		WriteFiles: func() error { return writeAdminFiles(cfg, m.store, boot, kubeconfig) }, Ready: cfg.Ready, Log: cfg.Log}
@@ -255,13 +255,14 @@ func (o *observability) auditor() api.Auditor {
 	return o.audit
 }
 
-// register adds the collectors that read the state and the load at each scrape.
-func (o *observability) register(state *metrics.State, load func() api.Load) error {
+// register adds the collectors that are read at each scrape.
+func (o *observability) register(m *member, c *clients, load func() api.Load) error {
 	l := metrics.Load{API: load}
 	if o.audit != nil {
 		l.Audit = o.audit.Stats
 	}
-	return errors.Join(o.metrics.Register(state), o.metrics.Register(l))
+	return errors.Join(o.metrics.Register(metrics.NewState(m.store, m.kinds, m.raft)), o.metrics.Register(l),
+		o.metrics.Register(metrics.Certificates(m.identity)), o.metrics.Register(c.apiServers))
 }
 
 func (o *observability) close() error {

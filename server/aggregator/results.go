@@ -45,11 +45,12 @@ func (r result) condition() apiregistrationv1.APIServiceCondition {
 type results struct {
 	mu      sync.Mutex
 	byUID   map[types.UID]result
+	outages map[types.UID]map[string]int // by reason
 	changed chan struct{}
 }
 
 func newResults() *results {
-	return &results{byUID: map[types.UID]result{}, changed: make(chan struct{})}
+	return &results{byUID: map[types.UID]result{}, outages: map[types.UID]map[string]int{}, changed: make(chan struct{})}
 }
 
 func (rs *results) get(uid types.UID) result {
@@ -61,6 +62,7 @@ func (rs *results) get(uid types.UID) result {
 func (rs *results) set(uid types.UID, r result) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+	rs.countOutage(uid, r)
 	rs.byUID[uid] = r
 	close(rs.changed)
 	rs.changed = make(chan struct{})
@@ -70,6 +72,7 @@ func (rs *results) drop(uid types.UID) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	delete(rs.byUID, uid)
+	delete(rs.outages, uid)
 }
 
 func (rs *results) next() <-chan struct{} {

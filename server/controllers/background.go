@@ -24,8 +24,9 @@ type written struct {
 // background tracks the plans that are written beside the loop. A key has at most one such plan, and is not planned
 // again before that plan has ended. So a key's next plan still sees all writes of its last plan.
 type background struct {
-	// busy has the keys being written, with true if a key has become dirty since. Only the loop's goroutine uses it.
-	busy map[fsm.Key]bool
+	// busy has the keys being written, and again those that have become dirty since. Only the loop's goroutine uses them.
+	busy  map[fsm.Key]bool
+	again dirtyKeys
 	// ended gets a signal after each new result.
 	ended chan struct{}
 	wg    sync.WaitGroup
@@ -35,11 +36,11 @@ type background struct {
 }
 
 func newBackground() *background {
-	return &background{busy: map[fsm.Key]bool{}, ended: make(chan struct{}, 1)}
+	return &background{busy: map[fsm.Key]bool{}, again: dirtyKeys{}, ended: make(chan struct{}, 1)}
 }
 
 func (b *background) start(k fsm.Key, write func() written) {
-	b.busy[k] = false
+	b.busy[k] = true
 	b.wg.Go(func() {
 		result := write()
 		b.mu.Lock()
@@ -53,25 +54,26 @@ func (b *background) start(k fsm.Key, write func() written) {
 }
 
 // postpone takes the busy keys out of dirty. collect puts them back.
-func (b *background) postpone(dirty map[fsm.Key]bool) {
-	for k := range dirty {
-		if _, busy := b.busy[k]; busy {
-			b.busy[k] = true
+func (b *background) postpone(dirty dirtyKeys) {
+	for k, since := range dirty {
+		if b.busy[k] {
+			b.again.add(k, since)
 			delete(dirty, k)
 		}
 	}
 }
 
 // collect returns the results of the plans that have ended, and frees their keys.
-func (b *background) collect(dirty map[fsm.Key]bool) []written {
+func (b *background) collect(dirty dirtyKeys) []written {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	results := b.results
 	b.results = nil
 	for _, r := range results {
-		if b.busy[r.key] {
-			dirty[r.key] = true
+		if since, ok := b.again[r.key]; ok {
+			dirty[r.key] = since
 		}
+		delete(b.again, r.key)
 		delete(b.busy, r.key)
 	}
 	return results

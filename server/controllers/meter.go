@@ -6,7 +6,9 @@ import "time"
 type Meter interface {
 	// Due is told how many keys are about to be planned.
 	Due(keys int)
-	// Planned is told that they were, how many of them are tried again because a change failed, and how long it took.
+	// Waited is told for each key how long it was due before its plan.
+	Waited(time.Duration)
+	// Planned is told how many keys were planned, how many of them are tried again because a change failed, and how long it took.
 	Planned(keys, failed int, took time.Duration)
 }
 
@@ -14,4 +16,5 @@ type Meter interface {
 type unmetered struct{}
 
 func (unmetered) Due(int)                         {}
+func (unmetered) Waited(time.Duration)            {}
 func (unmetered) Planned(int, int, time.Duration) {}

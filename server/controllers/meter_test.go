@@ -2,6 +2,7 @@ package controllers_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,9 +13,14 @@ import (
 )
 
 // tally is a Meter. The loop has stopped planning when it is read.
-type tally struct{ due, planned, failed int }
+type tally struct {
+	due, planned, failed int
+	waits                []time.Duration
+}
 
 func (m *tally) Due(keys int) { m.due += keys }
+
+func (m *tally) Waited(d time.Duration) { m.waits = append(m.waits, d) }
 
 func (m *tally) Planned(keys, failed int, _ time.Duration) {
 	m.planned += keys
@@ -28,6 +34,7 @@ func TestLoopsAreCounted(t *testing.T) {
 		c.Create(config("b"))
 		r, m := &recorder{}, &tally{}
 		r.plan = func(fsm.View, fsm.Key, time.Time) controllers.Plan {
+			time.Sleep(time.Millisecond)
 			return controllers.Plan{Changes: []controllers.Change{{Verb: controllers.Update, Object: config("a"), Resource: configs}}}
 		}
 		ctl := r.controller()
@@ -43,7 +50,8 @@ func TestLoopsAreCounted(t *testing.T) {
 		}))
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if m.due != 3 || m.planned != 3 || m.failed != 1 {
+		// The second key waits for the plan of the first.
+		if !slices.Equal(m.waits, []time.Duration{0, time.Millisecond, 0}) || m.due != 3 || m.planned != 3 || m.failed != 1 {
 			t.Errorf("%+v", m)
 		}
 	})

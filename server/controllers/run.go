@@ -40,12 +40,23 @@ func Run(ctx context.Context, c Controller, store *fsm.Store, w Writer, log *slo
 	}
 	l := &loop{Controller: c, store: store, writer: w, log: log.With("controller", c.Name), background: newBackground()}
 	defer l.background.wg.Wait()
+	defer c.Meter.Due(0) // a server that no longer leads has no queue
 	l.sweep()
 	for ctx.Err() == nil {
 		l.settleAll(ctx, l.background.collect(l.dirty), time.Now())
 		l.take()
 		l.step(ctx)
 		l.wait(ctx)
+	}
+}
+
+// dirtyKeys has the keys that must be planned, each with the time since when.
+type dirtyKeys map[fsm.Key]time.Time
+
+// add keeps the time of a key that is dirty already.
+func (d dirtyKeys) add(k fsm.Key, since time.Time) {
+	if _, dirty := d[k]; !dirty {
+		d[k] = since
 	}
 }
 
@@ -59,7 +70,7 @@ type loop struct {
 	background *background
 
 	watches  map[string]*fsm.Watch // nil where the state was replaced during a sweep
-	dirty    map[fsm.Key]bool      // to be planned now
+	dirty    dirtyKeys             // to be planned now
 	timers   timers                // to be planned later
 	failures map[fsm.Key]int       // in a row
 	failed   int                   // plans that the meter has not counted yet
@@ -70,7 +81,7 @@ type loop struct {
 // sweep marks everything as dirty and watches from there on.
 func (l *loop) sweep() {
 	v := l.store.View()
-	l.watches, l.dirty, l.timers, l.failures = map[string]*fsm.Watch{}, map[fsm.Key]bool{}, timers{}, map[fsm.Key]int{}
+	l.watches, l.dirty, l.timers, l.failures = map[string]*fsm.Watch{}, dirtyKeys{}, timers{}, map[fsm.Key]int{}
 	l.listen()
 	if l.Begin != nil {
 		l.Begin()
@@ -100,8 +111,12 @@ func (l *loop) markAll(v fsm.View) {
 }
 
 func (l *loop) mark(keys []fsm.Key) {
+	if len(keys) == 0 {
+		return
+	}
+	now := time.Now()
 	for _, k := range keys {
-		l.dirty[k] = true
+		l.dirty.add(k, now)
 	}
 }
 
@@ -145,19 +160,20 @@ func (l *loop) step(ctx context.Context) {
 	l.mark(l.timers.due(now))
 	l.background.postpone(l.dirty)
 	planned := l.dirty
-	l.dirty = map[fsm.Key]bool{}
+	l.dirty = dirtyKeys{}
 	l.Meter.Due(len(planned))
 	slow, _ := l.writer.(SlowWriter)
 	var plans []Planned
 	shares, postponed := map[string]share{}, 0
-	for k := range planned {
+	for k, since := range planned {
 		used := shares[k.Namespace]
 		if k.Namespace != "" && (used.changes >= mostChanges || used.time >= mostPlanning) {
-			l.dirty[k] = true
+			l.dirty[k] = since
 			postponed++
 			continue
 		}
 		began := time.Now()
+		l.Meter.Waited(began.Sub(since))
 		p := l.Plan(v, k, now)
 		shares[k.Namespace] = share{used.changes + len(p.Changes), used.time + time.Since(began)}
 		l.timers.set(k, p.again(now))
@@ -211,7 +227,7 @@ func (l *loop) settle(k fsm.Key, err error, now time.Time) {
 	l.failures[k]++
 	n := l.failures[k]
 	if outdated(err) && n <= conflictsAtOnce {
-		l.dirty[k] = true
+		l.mark([]fsm.Key{k})
 		return
 	}
 	pause := min(minBackoff<<min(n, 10), maxBackoff)

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -24,14 +25,15 @@ var (
 
 // API counts the requests of an API server. It is an api.Meter.
 type API struct {
-	requests    *prometheus.CounterVec
-	durations   *prometheus.HistogramVec
-	indicators  *prometheus.HistogramVec
-	sizes       *prometheus.HistogramVec
-	longRunning *prometheus.GaugeVec
-	watchEvents *prometheus.CounterVec
-	watchSizes  *prometheus.HistogramVec
-	admission   *prometheus.HistogramVec
+	requests     *prometheus.CounterVec
+	terminations *prometheus.CounterVec
+	durations    *prometheus.HistogramVec
+	indicators   *prometheus.HistogramVec
+	sizes        *prometheus.HistogramVec
+	longRunning  *prometheus.GaugeVec
+	watchEvents  *prometheus.CounterVec
+	watchSizes   *prometheus.HistogramVec
+	admission    *prometheus.HistogramVec
 
 	// series are those that requests have had so far. A new map replaces it, so that finding one takes no lock.
 	series   atomic.Pointer[map[api.Traffic]*Series]
@@ -52,6 +54,9 @@ func newAPI(r *prometheus.Registry) *API {
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "apiserver_request_total", Help: "Requests that were answered, by what they asked for and the code.",
 		}, codeLabels),
+		terminations: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "apiserver_request_terminations_total", Help: "Requests that the server refused under load, or ended after their timeout.",
+		}, slices.Concat(requestLabels, []string{"code"})),
 		durations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "apiserver_request_duration_seconds", Help: "Time until requests were answered, but for watches and streams.",
 			Buckets: []float64{0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60},
@@ -81,7 +86,7 @@ func newAPI(r *prometheus.Registry) *API {
 	}
 	a.series.Store(&map[api.Traffic]*Series{})
 	a.admitted.Store(&map[admitted]observer{})
-	r.MustRegister(a.requests, a.durations, a.indicators, a.sizes, a.longRunning, a.watchEvents, a.watchSizes, a.admission)
+	r.MustRegister(a.requests, a.terminations, a.durations, a.indicators, a.sizes, a.longRunning, a.watchEvents, a.watchSizes, a.admission)
 	return a
 }
 

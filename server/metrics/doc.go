@@ -2,9 +2,10 @@
 //
 //	api      -> API.Series -> Series.Began, Ended, Sent      requests, watches, responses
 //	api      -> API.Admitted                                 admission
-//	loops    -> Loops.Loop -> Loop.Due, Planned              control loops
+//	loops    -> Loops.Loop -> Loop.Due, Waited, Planned      control loops
+//	loops    -> Scheduler                                    attempts to place pods
 //	server   -> Set.Committed                                proposals
-//	State, Load                                              Raft, the state machine, queues: read at scrape time
+//	State, Load, Certificates                                Raft, the state machine, queues: read at scrape time
 //
 // Metrics that Kubernetes has keep its names and labels, so dashboards for kube-apiserver work. Holt's own metrics
 // begin with holt_.

@@ -8,9 +8,9 @@ import (
 
 // Loops counts what control loops do, under the names of Kubernetes' work queues: a queue is a loop, its items are keys.
 type Loops struct {
-	depth         *prometheus.GaugeVec
-	adds, retries *prometheus.CounterVec
-	duration      *prometheus.HistogramVec
+	depth           *prometheus.GaugeVec
+	adds, retries   *prometheus.CounterVec
+	duration, waits *prometheus.HistogramVec
 }
 
 func newLoops(r *prometheus.Registry) *Loops {
@@ -29,22 +29,26 @@ func newLoops(r *prometheus.Registry) *Loops {
 			Name: "workqueue_work_duration_seconds", Help: "Time that it took to plan all keys that were due, and to write the changes.",
 			Buckets: prometheus.ExponentialBuckets(10e-9, 10, 10),
 		}, labels),
+		waits: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "workqueue_queue_duration_seconds", Help: "Time from the loop's sight of a change until its key was planned.",
+			Buckets: prometheus.ExponentialBuckets(10e-9, 10, 10),
+		}, labels),
 	}
-	r.MustRegister(l.depth, l.adds, l.retries, l.duration)
+	r.MustRegister(l.depth, l.adds, l.retries, l.duration, l.waits)
 	return l
 }
 
 // Loop returns what counts the loop of that name. It is a controllers.Meter.
 func (l *Loops) Loop(name string) *Loop {
 	return &Loop{depth: l.depth.WithLabelValues(name), adds: l.adds.WithLabelValues(name), retries: l.retries.WithLabelValues(name),
-		duration: l.duration.WithLabelValues(name)}
+		duration: l.duration.WithLabelValues(name), waits: l.waits.WithLabelValues(name)}
 }
 
 // Loop counts what one control loop does.
 type Loop struct {
-	depth         prometheus.Gauge
-	adds, retries prometheus.Counter
-	duration      prometheus.Observer
+	depth           prometheus.Gauge
+	adds, retries   prometheus.Counter
+	duration, waits prometheus.Observer
 }
 
 // Due counts keys that are about to be planned.
@@ -52,6 +56,9 @@ func (l *Loop) Due(keys int) {
 	l.depth.Set(float64(keys))
 	l.adds.Add(float64(keys))
 }
+
+// Waited counts how long one key was due before its plan.
+func (l *Loop) Waited(d time.Duration) { l.waits.Observe(d.Seconds()) }
 
 // Planned counts keys that were planned.
 func (l *Loop) Planned(_, failed int, took time.Duration) {

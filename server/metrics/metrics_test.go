@@ -1,14 +1,17 @@
 package metrics_test
 
 import (
+	"crypto/x509"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/consensus"
@@ -54,9 +57,20 @@ func TestRequests(t *testing.T) {
 	watch.Ended(200, 1500, time.Hour)
 	s.API().Series(api.Traffic{Verb: "POST", Version: "v1", Resource: "pods", Scope: "resource", DryRun: true}).Ended(201, 1, time.Millisecond)
 	s.API().Admitted("admit", "CREATE", true, time.Millisecond)
+	for _, subresource := range []string{"", "eviction"} {
+		s.API().Series(api.Traffic{Verb: "POST", Version: "v1", Resource: "pods", Subresource: subresource}).Ended(429, 1, time.Millisecond)
+	}
+	s.Scheduler().Scheduled(40, time.Second)
+	request := httptest.NewRequest("GET", "https://server/", nil)
+	request.TLS.VerifiedChains = [][]*x509.Certificate{{{NotAfter: time.Now().Add(3 * time.Hour)}}}
+	s.WithClientCertificates(http.NotFoundHandler()).ServeHTTP(httptest.NewRecorder(), request)
+	if n := strings.Count(scrape(t, s), "\napiserver_request_terminations_total{"); n != 1 {
+		t.Errorf("%d series of terminations; a refused eviction is not one", n)
+	}
 	s.Committed(3 * time.Millisecond)
 	loop := s.Loops().Loop("replicaset")
 	loop.Due(5)
+	loop.Waited(time.Second)
 	loop.Planned(5, 2, time.Millisecond)
 	wants(t, scrape(t, s),
 		`apiserver_request_total{code="200",component="apiserver",dry_run="",group="",resource="pods",scope="namespace",subresource="",verb="LIST",version="v1"} 2`,
@@ -73,6 +87,9 @@ func TestRequests(t *testing.T) {
 		`holt_raft_commit_duration_seconds_bucket{le="0.005"} 1`,
 		`workqueue_adds_total{name="replicaset"} 5`, `workqueue_retries_total{name="replicaset"} 2`, `workqueue_depth{name="replicaset"} 2`,
 		`workqueue_work_duration_seconds_count{name="replicaset"} 1`,
+		`workqueue_queue_duration_seconds_sum{name="replicaset"} 1`, `scheduler_pod_scheduling_sli_duration_seconds_count{attempts="15+"} 1`,
+		`apiserver_request_terminations_total{code="429",component="apiserver",group="",resource="pods",scope="",subresource="",verb="POST",version="v1"} 1`,
+		`apiserver_client_certificate_expiration_seconds_bucket{le="7200"} 0`, `apiserver_client_certificate_expiration_seconds_bucket{le="21600"} 1`,
 		`holt_build_info{version="v1"} 1`)
 }
 
@@ -80,7 +97,11 @@ type member struct{}
 
 func (member) Status() consensus.Status {
 	return consensus.Status{Role: "leader", Voter: true, Leader: "a", Term: 7, CommitIndex: 12, AppliedIndex: 11,
-		HeartbeatTimeout: 1600 * time.Millisecond}
+		HeartbeatTimeout: 1600 * time.Millisecond, Syncs: slowness.Summary{Count: 2, Mean: 80 * time.Millisecond}}
+}
+
+func (member) Members() []consensus.Member {
+	return []consensus.Member{{Voter: true}, {Voter: true}, {}}
 }
 
 func TestState(t *testing.T) {
@@ -110,6 +131,7 @@ func TestState(t *testing.T) {
 	}
 	wants(t, scrape(t, s),
 		`holt_raft_term 7`, `holt_raft_commit_index 12`, `holt_raft_applied_index 11`, `holt_raft_is_leader 1`, `holt_raft_has_leader 1`,
+		`holt_raft_voters 2`, `holt_raft_log_write_mean_seconds 0.08`,
 		`holt_raft_heartbeat_timeout_seconds 1.6`, `holt_fsm_revision 1`, `holt_fsm_objects 1`, `holt_fsm_events 1`,
 		`apiserver_storage_objects{resource="configmaps"} 1`, `apiserver_storage_objects{resource="deployments.apps"} 0`,
 		`apiserver_resource_objects{group="apps",resource="deployments"} 0`,

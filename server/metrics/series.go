@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"net/http"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -14,6 +16,8 @@ import (
 type Series struct {
 	api    *API
 	labels []string // those of codeLabels, but for the code
+	// evicts says that 429 is the answer of a disruption budget, and not of an overloaded server.
+	evicts bool
 
 	duration, indicator prometheus.Observer
 	size                prometheus.Observer // nil for those whose answers are not measured
@@ -31,7 +35,7 @@ func newSeries(a *API, t api.Traffic) *Series {
 		dry = "All"
 	}
 	all := append([]string{t.Verb, dry}, labels[1:]...)
-	s := &Series{api: a, labels: all, duration: a.durations.WithLabelValues(all...)}
+	s := &Series{api: a, labels: all, evicts: t.Subresource == "eviction", duration: a.durations.WithLabelValues(all...)}
 	s.indicator = a.indicators.WithLabelValues(labels...)
 	s.codes.Store(&map[int]prometheus.Counter{})
 	switch {
@@ -60,6 +64,9 @@ func (s *Series) Ended(code int, bytes int64, took time.Duration) {
 	if s.running != nil {
 		s.running.Dec()
 		return
+	}
+	if code == http.StatusGatewayTimeout || code == http.StatusTooManyRequests && !s.evicts {
+		s.api.terminations.WithLabelValues(slices.Concat(s.labels[:1], s.labels[2:], []string{strconv.Itoa(code)})...).Inc()
 	}
 	s.duration.Observe(took.Seconds())
 	s.indicator.Observe(took.Seconds())

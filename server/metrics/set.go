@@ -15,10 +15,12 @@ import (
 
 // Set is all that one server counts.
 type Set struct {
-	registry *prometheus.Registry
-	api      *API
-	loops    *Loops
-	commits  prometheus.Histogram
+	registry  *prometheus.Registry
+	api       *API
+	loops     *Loops
+	scheduler *Scheduler
+
+	commits, clientCertificates prometheus.Histogram
 }
 
 // New makes a Set that knows the process and nothing else yet. version is the binary's.
@@ -34,9 +36,10 @@ func New(version string) *Set {
 		ConstLabels: prometheus.Labels{"version": version},
 	})
 	build.Set(1)
-	s.registry.MustRegister(build, release(api.DefaultVersion), s.commits, collectors.NewGoCollector(),
+	s.clientCertificates = newClientCertificates()
+	s.registry.MustRegister(build, release(api.DefaultVersion), s.commits, s.clientCertificates, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	s.api, s.loops = newAPI(s.registry), newLoops(s.registry)
+	s.api, s.loops, s.scheduler = newAPI(s.registry), newLoops(s.registry), newScheduler(s.registry)
 	return s
 }
 
@@ -56,6 +59,9 @@ func (s *Set) API() *API { return s.api }
 
 // Loops counts what control loops do.
 func (s *Set) Loops() *Loops { return s.loops }
+
+// Scheduler counts the attempts to place pods.
+func (s *Set) Scheduler() *Scheduler { return s.scheduler }
 
 // Committed counts a proposal that took that long.
 func (s *Set) Committed(took time.Duration) { s.commits.Observe(took.Seconds()) }

@@ -12,7 +12,10 @@ import (
 )
 
 // Member tells of this server's place in the Raft group.
-type Member interface{ Status() consensus.Status }
+type Member interface {
+	Status() consensus.Status
+	Members() []consensus.Member
+}
 
 // State shows the state machine and the Raft group. It is a prometheus.Collector that counts nothing until somebody
 // looks.
@@ -44,6 +47,8 @@ var (
 	raftVoter    = desc("holt_raft_is_voter", "Whether this server votes.")
 	raftHas      = desc("holt_raft_has_leader", "Whether this server knows a leader.")
 	raftTimeout  = desc("holt_raft_heartbeat_timeout_seconds", "Present heartbeat timeout, which grows after a false alarm.")
+	raftVoters   = desc("holt_raft_voters", "Servers that vote, whether they are alive or not.")
+	raftWrites   = desc("holt_raft_log_write_mean_seconds", "Mean time of the last minute's small writes to the log on disk, with fsync.")
 	fsmRevision  = desc("holt_fsm_revision", "Number of the last change: the newest resourceVersion.")
 	fsmObjects   = desc("holt_fsm_objects", "Objects of all kinds.")
 	fsmBytes     = desc("holt_fsm_object_bytes", "Estimate of what all objects take in memory.")
@@ -59,7 +64,7 @@ var (
 // Describe is prometheus.Collector's.
 func (s *State) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{raftTerm, raftCommit, raftApplied, raftLeader, raftVoter, raftHas, fsmRevision, fsmObjects,
-		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout} {
+		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout, raftVoters, raftWrites} {
 		to <- d
 	}
 }
@@ -77,6 +82,14 @@ func (s *State) Collect(to chan<- prometheus.Metric) {
 	gauge(raftVoter, truth(raft.Voter))
 	gauge(raftHas, truth(raft.Leader != ""))
 	gauge(raftTimeout, raft.HeartbeatTimeout.Seconds())
+	voters := 0.0
+	for _, m := range s.member.Members() {
+		voters += truth(m.Voter)
+	}
+	gauge(raftVoters, voters)
+	if raft.Syncs.Count > 0 {
+		gauge(raftWrites, raft.Syncs.Mean.Seconds())
+	}
 	st := s.store.Stats()
 	gauge(fsmRevision, float64(st.Revision))
 	gauge(fsmObjects, float64(st.Objects))

@@ -49,7 +49,7 @@ func TestAHangingBindingHoldsUpOnlyItsPod(t *testing.T) {
 			<-release
 			return errors.New("denied")
 		}))
-		go controllers.Run(t.Context(), scheduler.NewWithWebhooks(func() bool { return true }), w.Store, writer, slog.New(slog.DiscardHandler))
+		go controllers.Run(t.Context(), scheduler.NewWithWebhooks(func() bool { return true }, nil), w.Store, writer, slog.New(slog.DiscardHandler))
 		for _, name := range []string{"slow", "second", "third"} {
 			w.pod(name)
 			time.Sleep(time.Minute)

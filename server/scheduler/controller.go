@@ -27,11 +27,12 @@ const (
 var pass = []fsm.Key{{Resource: "scheduler", Name: "pass"}}
 
 // New returns the scheduler. Its state belongs to the loop that runs it.
-func New() controllers.Controller { return NewWithWebhooks(func() bool { return false }) }
+func New() controllers.Controller { return NewWithWebhooks(func() bool { return false }, nil) }
 
 // NewWithWebhooks is New for a cluster in which bindings may call a webhook, while slowBindings reports true.
-func NewWithWebhooks(slowBindings func() bool) controllers.Controller {
-	s := &scheduler{slowBindings: slowBindings, profiles: map[string]*Profile{}}
+// meter may be nil.
+func NewWithWebhooks(slowBindings func() bool, meter Meter) controllers.Controller {
+	s := &scheduler{slowBindings: slowBindings, profiles: map[string]*Profile{}, stopwatch: stopwatch{meter: meter}}
 	for _, p := range Profiles() {
 		s.profiles[p.Name] = &p
 	}
@@ -58,12 +59,13 @@ type scheduler struct {
 
 	slowBindings func() bool
 	bindings     map[fsm.Key]*binding // by pod
+	stopwatch    stopwatch
 }
 
 // begin resets the state. The next plan loads it from the view again.
 func (s *scheduler) begin() {
 	s.cache, s.queue, s.changed, s.happened, s.evicted = nil, newQueue(), map[fsm.Key]bool{}, 0, map[podKey]podKey{}
-	s.bindings = map[fsm.Key]*binding{}
+	s.bindings, s.stopwatch.pods = map[fsm.Key]*binding{}, map[podKey]*timedPod{}
 }
 
 func (s *scheduler) note(_ fsm.View, o *fsm.Object) []fsm.Key {
@@ -169,18 +171,21 @@ func (r *round) enqueue(k fsm.Key) {
 			r.reportGated(pod)
 		default:
 			r.state.queue.set(pod, r.now)
+			r.state.stopwatch.waits(pod)
 			return
 		}
 	}
 	r.state.queue.drop(podKey{Namespace: k.Namespace, Name: k.Name})
+	r.state.stopwatch.left(r.view, k)
 }
 
 // try places one pod, or says why it cannot be and makes room for it if it may.
 func (r *round) try(w *waiting) {
-	pod := w.pod
+	pod, began := w.pod, time.Now()
 	nominated := r.nominatedAhead(pod)
 	claims := volumesOf(r.view, pod)
 	d := r.state.cache.decide(pod, nominated, r.state.profiles[pod.Spec.SchedulerName])
+	r.state.stopwatch.decided(began)
 	if d.on != nil {
 		if claims.reserve(&r.plan, d.on.obj) {
 			r.hold(pod, d.on.obj.Name)
@@ -189,6 +194,7 @@ func (r *round) try(w *waiting) {
 			return
 		}
 		r.bind(w, d.on)
+		r.state.stopwatch.tried(pod, began, true)
 		return
 	}
 	nodeName, message := r.preempt(pod, &d, nominated)
@@ -197,4 +203,5 @@ func (r *round) try(w *waiting) {
 		w.attempts, w.failed = 0, time.Time{}
 	}
 	r.reportUnschedulable(pod, joinSentences(summary(len(r.state.cache.order), d.reasons), message), nodeName)
+	r.state.stopwatch.tried(pod, began, false)
 }

@@ -11,7 +11,7 @@
 //   - A binding counts at once. The next plan reads from the view whether the write succeeded.
 //   - Preemption never breaks a PodDisruptionBudget. One plan charges the budgets, and a later plan evicts the victim.
 //
-// A filter is one row of the table in filter.go. A score is one row in score.go.
+// A filter is one row of the table in filter.go. A score is one row in score.go. meter.go times the attempts for metrics.
 //
 // The controller that New returns belongs to the one loop that runs it. Any goroutine may call Explain.
 package scheduler

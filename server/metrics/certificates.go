@@ -1,0 +1,48 @@
+package metrics
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holt-project/holt/internal/pki"
+)
+
+func newClientCertificates() prometheus.Histogram {
+	const hour, day = 3600, 24 * 3600
+	return prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name: "apiserver_client_certificate_expiration_seconds", Help: "Remaining lifetime of the client's certificate, for each request with one.",
+		Buckets: []float64{0, hour / 2, hour, 2 * hour, 6 * hour, 12 * hour, day, 2 * day, 4 * day, 7 * day, 30 * day, 90 * day, 180 * day, 360 * day},
+	})
+}
+
+// WithClientCertificates counts the lifetime of verified client certificates, and passes each request on.
+func (s *Set) WithClientCertificates(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+			s.clientCertificates.Observe(float64(r.TLS.VerifiedChains[0][0].NotAfter.Unix() - time.Now().Unix()))
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+var certificateExpiry = desc("holt_certificate_expiry_timestamp_seconds", "When this server's certificate, or the cluster's CA, expires.", "certificate")
+
+// Certificates shows when the server's certificate and its CA expire.
+func Certificates(identity *pki.Holder) prometheus.Collector {
+	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
+		show := func(name string, expiry time.Time) {
+			to <- prometheus.MustNewConstMetric(certificateExpiry, prometheus.GaugeValue, float64(expiry.Unix()), name)
+		}
+		show("server", identity.Certificate().NotAfter)
+		// During a rotation a second CA follows the CA that signs.
+		if block, _ := pem.Decode(identity.Identity().Trust().AuthorityPEM); block != nil {
+			if ca, err := x509.ParseCertificate(block.Bytes); err == nil {
+				show("ca", ca.NotAfter)
+			}
+		}
+	})
+}
