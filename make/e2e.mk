@@ -8,7 +8,7 @@ KILLS       ?= 50
 # -p 2: the chaos run and the other packages take turns beside package e2e, whatever the number of cores.
 E2E = HOLT_TEST_ROOT=1 go test -count=1 -p 2 -timeout $(E2E_TIMEOUT)
 
-e2e: build available-releases images kubectl helm operator test-packages postgresql ## clusters of several hosts on this machine, and a short chaos run
+e2e: build available-releases images kubectl helm operator test-packages postgresql alerts ## clusters of several hosts on this machine, and a short chaos run
 	$(E2E) ./e2e/...
 	@for release in $(RELEASED); do \
 		[ -x bin/holt-$$release ] || echo "Skipped the tests that run release $$release, such as the upgrade from it: $(NO_HISTORY)"; \
@@ -23,6 +23,20 @@ helm:
 
 operator:
 	cd e2e/programs/operator && go build -ldflags '-s -w' -o $(CURDIR)/bin/operator .
+
+alerts: prometheus ## the shipped alert rules, checked and tested by promtool
+	cd packaging/monitoring && $(CURDIR)/bin/promtool check rules alerts.yaml && $(CURDIR)/bin/promtool test rules alerts_test.yaml
+
+# The package is only unpacked, because installing it starts a daemon. Newer releases have promtool in a package of its own.
+prometheus:
+	@[ ! -x bin/prometheus ] || [ ! -x bin/promtool ] || exit 0; \
+	command -v apt-get >/dev/null || { echo 'make: copy prometheus and promtool into bin/' >&2; exit 1; }; \
+	echo 'unpacking prometheus into bin/'; \
+	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; cd "$$work"; \
+	download() { apt-get -qq -o APT::Sandbox::User="$$(id -un)" download prometheus $$(apt-cache pkgnames promtool); }; \
+	download || { apt-get update -qq; download; }; \
+	for package in *.deb; do dpkg-deb -x "$$package" .; done; \
+	install -D -t $(CURDIR)/bin usr/bin/prometheus usr/bin/promtool
 
 # The releases that the upgrade tests start from, each built from the repository's history by its own Makefile.
 RELEASED := v0.1.0 v0.2.0

@@ -73,6 +73,9 @@ func (r *release) write() error {
 	if err != nil {
 		return err
 	}
+	if err := all.read(monitoring); err != nil {
+		return err
+	}
 	err = all.read(map[string]string{"holt.minisig": filepath.Join(r.programs, "holt.minisig")})
 	if errors.Is(err, fs.ErrNotExist) {
 		delete(all, "holt.minisig") // the release is not signed

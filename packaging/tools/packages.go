@@ -17,7 +17,19 @@ import (
 	_ "github.com/goreleaser/nfpm/v2/rpm"
 )
 
-const documentsIn = "/usr/share/doc/holt"
+const (
+	documentsIn = "/usr/share/doc/holt"
+	// dataIn is not below documentsIn, because minimal systems do not install documents.
+	dataIn = "/usr/share/holt"
+)
+
+// monitoring has the files for Prometheus and Grafana, by their names in a release.
+var monitoring = map[string]string{
+	"monitoring/prometheus.yaml": "packaging/monitoring/prometheus.yaml",
+	"monitoring/rbac.yaml":       "packaging/monitoring/rbac.yaml",
+	"monitoring/alerts.yaml":     "packaging/monitoring/alerts.yaml",
+	"monitoring/dashboard.json":  "packaging/monitoring/dashboard.json",
+}
 
 var tagged = regexp.MustCompile(`^v?(\d+\.\d+\.\d+)(?:-((?:alpha|beta|dev|rc)[.\d]*))?(-.*)?$`)
 
@@ -70,7 +82,8 @@ func (r *release) writePackages(all tree) error {
 func (r *release) contents(all tree, stage string) (files.Contents, error) {
 	var out files.Contents
 	for _, dir := range []string{
-		documentsIn, "/usr/lib/systemd/logind.conf.d", "/usr/lib/systemd/networkd.conf.d", "/usr/lib/systemd/system/holt@agent.service.d",
+		documentsIn, dataIn, dataIn + "/monitoring",
+		"/usr/lib/systemd/logind.conf.d", "/usr/lib/systemd/networkd.conf.d", "/usr/lib/systemd/system/holt@agent.service.d",
 	} {
 		out = append(out, &files.Content{Destination: dir, Type: files.TypeDir, FileInfo: &files.ContentFileInfo{Mode: 0o755, MTime: r.date}})
 	}
@@ -81,6 +94,8 @@ func (r *release) contents(all tree, stage string) (files.Contents, error) {
 			continue
 		case name == "holt":
 			dir = "/usr/bin"
+		case monitoring[name] != "":
+			dir = dataIn
 		case strings.HasPrefix(name, "systemd/"):
 			dir, content = "/usr/lib", bytes.ReplaceAll(content, []byte("/usr/local/bin/"), []byte("/usr/bin/"))
 		}

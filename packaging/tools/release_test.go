@@ -45,6 +45,7 @@ func pack(t *testing.T, umask int) string {
 	r := release{version: "v1.2.3", arch: "arm64", out: t.TempDir(), date: time.Unix(1e9, 0).UTC()}
 	files := tree{"holt": []byte("program"), "install.sh": []byte("script"), "LICENSE": []byte("text")}
 	must(t, files.read(map[string]string{"systemd/system/holt@.service": "packaging/systemd/holt@.service"}))
+	must(t, files.read(monitoring))
 	must(t, errors.Join(r.writeArchive(files), r.writePackages(files)))
 	return filepath.Join(r.out, r.name())
 }
@@ -68,13 +69,14 @@ func TestArchiveAndDebUnpack(t *testing.T) {
 		tar -xf "$0.tar.gz"
 		cd holt-v1.2.3-linux-arm64
 		sha256sum --check SHA256SUMS
-		test "$(wc -l <SHA256SUMS)" = 4
+		test "$(wc -l <SHA256SUMS)" = 8
 		test "$(readlink kubectl)" = holt
 		test -x holt
 		test -x install.sh
 		dpkg-deb --extract "$0.deb" .
 		cmp holt usr/bin/holt
 		test -x usr/bin/holt
+		cmp monitoring/alerts.yaml usr/share/holt/monitoring/alerts.yaml
 		cmp LICENSE usr/share/doc/holt/LICENSE
 		grep '^ExecStart=/usr/bin/holt ' usr/lib/systemd/system/holt@.service`, pack(t, 0o077))
 	cmd.Dir = t.TempDir()
