@@ -53,6 +53,7 @@ func TestMonitoring(t *testing.T) {
 			`holt_raft_voters == 1`, `holt_backup_interval_seconds == 6 * 3600`)
 	})
 	t.Run("mixin", func(t *testing.T) { checkMixinSeries(t, p) })
+	kubectl(t, c, "create", "configmap", "recent") // the disk's speed is known for a minute after a write
 	t.Run("alerts", func(t *testing.T) { p.awaitData(t, seriesOfAlerts(t)...) })
 	t.Run("dashboard", func(t *testing.T) { p.awaitData(t, dashboardQueries(t)...) })
 }

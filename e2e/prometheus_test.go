@@ -72,8 +72,8 @@ func scrapeConfig(t *testing.T, c *harness.Cluster, dir string) string {
 	config.Global["scrape_interval"] = "3s"
 	agent := c.Agents()[0]
 	targets := map[any][3]string{
-		"endpointslice": {strings.TrimPrefix(harness.URL(c.Servers()[0]), "https://"), "__meta_kubernetes_service_name", "kubernetes"},
-		"node":          {net.JoinHostPort(agent.Address, "10250"), "__meta_kubernetes_node_name", agent.Name},
+		"endpoints": {strings.TrimPrefix(harness.URL(c.Servers()[0]), "https://"), "__meta_kubernetes_service_name", "kubernetes"},
+		"node":      {net.JoinHostPort(agent.Address, "10250"), "__meta_kubernetes_node_name", agent.Name},
 	}
 	for _, job := range config.Jobs {
 		target := targets[job["kubernetes_sd_configs"].([]any)[0].(map[string]any)["role"]]

@@ -12,7 +12,7 @@ scrape_configs:
   authorization: &token {credentials_file: /var/run/secrets/kubernetes.io/serviceaccount/token}
   tls_config: &tls {ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt}
   kubernetes_sd_configs: &servers
-  - role: endpointslice
+  - role: endpoints
     namespaces: {names: [default]}
   relabel_configs: &only-servers
   - {source_labels: [__meta_kubernetes_service_name], regex: kubernetes, action: keep}

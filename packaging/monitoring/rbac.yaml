@@ -9,8 +9,7 @@ metadata: {name: holt-prometheus}
 rules:
 - {nonResourceURLs: [/metrics], verbs: [get]}
 - {apiGroups: [""], resources: [nodes/metrics], verbs: [get]}
-- {apiGroups: [""], resources: [nodes, services, pods], verbs: [list, watch]}
-- {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+- {apiGroups: [""], resources: [nodes, services, endpoints, pods], verbs: [list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
