@@ -162,3 +162,14 @@ func BenchmarkSeries(b *testing.B) {
 		}
 	})
 }
+
+// BenchmarkClientCertificates is what one request with a certificate costs besides.
+func BenchmarkClientCertificates(b *testing.B) {
+	handler := metrics.New("v1").WithClientCertificates(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	request := httptest.NewRequest("GET", "https://server/", nil)
+	request.TLS.VerifiedChains = [][]*x509.Certificate{{{NotAfter: time.Now().AddDate(0, 6, 0)}}}
+	b.ReportAllocs()
+	for b.Loop() {
+		handler.ServeHTTP(nil, request)
+	}
+}
