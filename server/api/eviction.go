@@ -97,9 +97,6 @@ func (e *eviction) plan(ctx context.Context, old *fsm.Object) (change, error) {
 			return change{}, err
 		}
 	}
-	if d.Object == nil {
-		d.Object = next // watchers see the condition
-	}
 	return change{object: d.Object, remove: d.Remove, operation: admission.Delete}, nil
 }
 

@@ -137,7 +137,7 @@ func TestGracePeriod(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var obj fsm.Value = parse(t, k, test.manifest)
-			if got := k.GracePeriod(obj); got != test.want {
+			if got, _ := k.GracePeriod(obj); got != test.want {
 				t.Errorf("%d seconds, want %d", got, test.want)
 			}
 		})

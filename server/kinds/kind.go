@@ -67,8 +67,8 @@ type Kind struct {
 	// ValidateName returns what is wrong with an object's name; nil stands for a DNS subdomain name.
 	ValidateName func(name string, prefix bool) []string
 	// GracePeriod, unless nil, makes deletion graceful: it returns the default seconds that this object gets
-	// between the request and its end; zero deletes at once.
-	GracePeriod func(obj fsm.Value) int64
+	// between the request and its end. An object that does not run is deleted at once, whatever the request says.
+	GracePeriod func(obj fsm.Value) (seconds int64, runs bool)
 
 	// Subresources by name: "status", "scale", "binding", "log", ...
 	Subresources map[string]Subresource

@@ -120,18 +120,18 @@ func validatePod(obj fsm.Value) field.ErrorList {
 
 // podGrace is zero for a pod that no node runs, or that has ended: there is nothing to wait for. A pod that must not run
 // twice gets a second at least, so its object stays until its node confirms the end.
-func podGrace(obj fsm.Value) int64 {
+func podGrace(obj fsm.Value) (int64, bool) {
 	p := obj.(*corev1.Pod)
 	if p.Spec.NodeName == "" || podrules.HasEnded(p) {
-		return 0
+		return 0, false
 	}
 	if p.Spec.TerminationGracePeriodSeconds == nil {
-		return corev1.DefaultTerminationGracePeriodSeconds
+		return corev1.DefaultTerminationGracePeriodSeconds, true
 	}
 	if seconds := *p.Spec.TerminationGracePeriodSeconds; seconds > 0 || seconds == 0 && !fence.Exclusive(p) {
-		return seconds
+		return seconds, true
 	}
-	return 1
+	return 1, true
 }
 
 // podStatus returns the status subresource. A write of the status cannot change the pod's ownerReferences.

@@ -14,7 +14,8 @@ import (
 
 // Deletion is what a delete does to an object.
 type Deletion struct {
-	// Object is a terminating copy of the object. It is nil if the object is removed without ever being terminating.
+	// Object is a terminating copy of the object. It is nil if the object is removed without ever being terminating,
+	// which never happens to a pod: its last state has a deletionTimestamp, as in Kubernetes.
 	Object fsm.Value
 	// Remove says that the object leaves the store now. Otherwise Object replaces it.
 	Remove bool
@@ -29,12 +30,12 @@ func BeforeDelete(k *kinds.Kind, old fsm.Value, opts *metav1.DeleteOptions, now 
 		}
 	}
 	finalizers := finalizersFor(k, old, ptr.Deref(opts.PropagationPolicy, ""))
-	grace := gracePeriod(k, old, opts.GracePeriodSeconds)
+	grace, runs := gracePeriod(k, old, opts.GracePeriodSeconds)
 	first := old.GetDeletionTimestamp() == nil
 	if first && k.Finalizer != "" && !slices.Contains(finalizers, k.Finalizer) {
 		finalizers = append(finalizers, k.Finalizer)
 	}
-	if first && grace == 0 && len(finalizers) == 0 && !hasSpecFinalizers(old) {
+	if first && k.GracePeriod == nil && len(finalizers) == 0 && !hasSpecFinalizers(old) {
 		return Deletion{Remove: true}, nil
 	}
 	obj := old.DeepCopyObject().(fsm.Value)
@@ -46,7 +47,7 @@ func BeforeDelete(k *kinds.Kind, old fsm.Value, opts *metav1.DeleteOptions, now 
 			obj.SetGeneration(obj.GetGeneration() + 1)
 		}
 		setDeadline(obj, now.Add(seconds(grace)), grace)
-	case grace < storedGrace(old) && (opts.GracePeriodSeconds != nil || grace == 0):
+	case grace < storedGrace(old) && (opts.GracePeriodSeconds != nil || !runs):
 		deadline := old.GetDeletionTimestamp().Add(seconds(grace - storedGrace(old)))
 		if deadline.Before(now) { // a graceful delete stays graceful: the agent still has to confirm it
 			deadline, grace = now, min(grace, 1)
@@ -92,18 +93,18 @@ func finalizersFor(k *kinds.Kind, obj fsm.Value, policy metav1.DeletionPropagati
 }
 
 // gracePeriod returns the seconds that the object gets. An object with nothing to stop gets zero, whatever was requested.
-func gracePeriod(k *kinds.Kind, obj fsm.Value, requested *int64) int64 {
+func gracePeriod(k *kinds.Kind, obj fsm.Value, requested *int64) (grace int64, runs bool) {
 	if k.GracePeriod == nil {
-		return 0
+		return 0, false
 	}
-	grace := k.GracePeriod(obj)
-	if requested != nil && grace != 0 {
+	grace, runs = k.GracePeriod(obj)
+	if requested != nil && runs {
 		grace = *requested
 	}
 	if grace < 0 {
-		return 1 // as in Kubernetes
+		return 1, runs // as in Kubernetes
 	}
-	return grace
+	return grace, runs
 }
 
 // hasSpecFinalizers reports whether obj is a Namespace that waits for its content to be deleted.

@@ -74,6 +74,10 @@ func TestBeforeDelete(t *testing.T) {
 	}
 	ended := terminating()
 	ended.Status.Phase = corev1.PodFailed
+	hasty := func(p *corev1.Pod) fsm.Value {
+		p.Spec.TerminationGracePeriodSeconds = ptr.To[int64](0)
+		return p
+	}
 	for name, tc := range map[string]struct {
 		old  fsm.Value
 		opts *metav1.DeleteOptions
@@ -82,6 +86,9 @@ func TestBeforeDelete(t *testing.T) {
 		"unbound":        {newPod(""), grace(9), "removed"},
 		"bound":          {newPod("n"), plain, "in 30s, grace 30, []"},
 		"forced":         {newPod("n"), grace(0), "removed"},
+		"no own grace":   {hasty(newPod("n")), plain, "removed"},
+		"more than own":  {hasty(newPod("n")), grace(60), "in 1m0s, grace 60, []"},
+		"again, no own":  {hasty(terminating()), plain, "in 50s, grace 60, []"},
 		"negative grace": {newPod("n"), grace(-5), "in 1s, grace 1, []"},
 		"finalizer":      {newPod("", "a/b"), plain, "in 0s, grace 0, [a/b]"},
 		"again":          {terminating(), plain, "in 50s, grace 60, []"},
@@ -106,6 +113,9 @@ func TestBeforeDelete(t *testing.T) {
 			got = string(apierrors.ReasonForError(err))
 		} else if o := d.Object; !d.Remove {
 			got = fmt.Sprintf("in %v, grace %d, %v", o.GetDeletionTimestamp().Sub(now), *o.GetDeletionGracePeriodSeconds(), o.GetFinalizers())
+		}
+		if _, pod := tc.old.(*corev1.Pod); pod && err == nil && (d.Object == nil || d.Object.GetDeletionTimestamp() == nil) {
+			t.Errorf("%s: the pod's last state has no deletionTimestamp", name)
 		}
 		if got != tc.want {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)

@@ -229,7 +229,7 @@ func deleteOp(k *kinds.Kind, stored *fsm.Object, ch controllers.Change, now meta
 	case err != nil:
 		return fsm.Op{}, err
 	case d.Remove:
-		return writepath.DeleteOp(k, stored, nil)
+		return writepath.DeleteOp(k, stored, d.Object)
 	}
 	return writepath.UpdateOp(k, stored, d.Object)
 }
