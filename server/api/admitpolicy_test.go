@@ -114,3 +114,16 @@ func TestInvalidAdmissionConfigurations(t *testing.T) {
 		mentions(t, register(c, tc[0], tc[1], 422).status(t).Message, tc[2:]...)
 	}
 }
+
+func TestAdmissionComesBeforeTheCheckOfTheResourceVersion(t *testing.T) {
+	c := newCluster(t, withDynamic(t))
+	setPolicy(c, "mutating", policyFor("configmaps", `reinvocationPolicy: Never, mutations: [{patchType: JSONPatch,
+		jsonPatch: {expression: "[JSONPatch{op: 'add', path: '/data', value: {'k': 'v'}}]"}}]`), "")
+	setPolicy(c, "validating", policyFor("configmaps", `validations: [{expression: "object.metadata.name != 'bad'"}]`), "validationActions: [Deny]")
+	create := func(name, version string, code int) string {
+		return string(c.must("POST", configMaps, fmt.Sprintf(`{"metadata":{"name":%q,"resourceVersion":%q}}`, name, version), code).body)
+	}
+	mentions(t, create("bad", "7", 422), "denied request")
+	mentions(t, create("good", "7", 400), "resourceVersion should not be set")
+	create("good", "0", 201)
+}

@@ -49,10 +49,7 @@ func (wr *writer) createSent(ctx context.Context, r *request, sent fsm.Value, ma
 	if err := r.matchNamespace(sent); err != nil {
 		return response{}, err
 	}
-	if sent.GetResourceVersion() != "" {
-		return response{}, badRequest("resourceVersion should not be set on objects to be created")
-	}
-	uid := types.UID(uuid.NewString())
+	uid, version := types.UID(uuid.NewString()), sent.GetResourceVersion()
 	generated := sent.GetName() == "" && sent.GetGenerateName() != ""
 	for try := range generatedTries {
 		obj := sent
@@ -62,6 +59,9 @@ func (wr *writer) createSent(ctx context.Context, r *request, sent fsm.Value, ma
 			obj.SetName(base[:min(len(base), maxGenerated)] + suffix(uid, try))
 		}
 		writepath.BeforeCreate(r.kind, obj, uid, wr.now(), func() { wr.fields.Update(r.kind, "", nil, obj, manager) })
+		if version != "0" {
+			obj.SetResourceVersion(version) // createOne refuses it
+		}
 		res, err := wr.createOne(ctx, r, obj, dry)
 		if generated && apierrors.IsAlreadyExists(err) {
 			continue
@@ -105,11 +105,15 @@ func (wr *writer) createOne(ctx context.Context, r *request, obj fsm.Value, dry 
 	}
 	a := r.attributes(admission.Create, key, view, dry)
 	a.Object = obj
+	versioned := obj.GetResourceVersion() != "" // a mutation resets it
 	result := admission.Abandoned
 	defer func() { a.Decide(result) }()
 	validate := func(k *kinds.Kind, obj, _ fsm.Value) error { return writepath.ValidateCreate(k, obj) }
 	if err := wr.admitter.admit(ctx, r, a, validate); err != nil {
 		return response{}, err
+	}
+	if versioned { // a refusal by admission comes first, as in Kubernetes
+		return response{}, badRequest("resourceVersion should not be set on objects to be created")
 	}
 	key.Name = obj.GetName() // a webhook may have changed it
 	if dry {
