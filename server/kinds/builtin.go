@@ -11,6 +11,7 @@ func Builtin() *Registry {
 		clusterRole(),
 		clusterRoleBinding(),
 		clusterTrustBundle(),
+		componentStatus(),
 		configMap(),
 		controllerRevision(),
 		cronJob(),
