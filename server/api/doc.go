@@ -27,6 +27,7 @@
 //   - A client's write updates managedFields after defaulting (fieldmanager.go). Fields that Prepare or admission set
 //     have no manager.
 //   - A kind has code here only where Kubernetes' protocol treats it specially: logs, streams, proxies and eviction.
+//     The Leases of nodes and componentstatuses are computed here, because Holt lacks the processes that they describe.
 //   - Only a Trusted user reaches the objects of package protected. The authorizer refuses their names, createOne refuses
 //     new objects, and request.scope leaves them out of collections. The audit log never has their bodies.
 //   - Identity headers are trusted only from a TLS peer that is a server of the cluster.

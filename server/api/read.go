@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -17,16 +18,20 @@ import (
 type reader struct {
 	store *storage.Store
 	kinds *kinds.Registry
+	now   func() time.Time
 }
 
 // get answers with one object or a part of it.
 func (rd *reader) get(ctx context.Context, r *request) (response, error) {
-	o, err := rd.store.Get(ctx, r.key(), r.query.Get("resourceVersion"))
+	version := r.query.Get("resourceVersion")
+	o, err := rd.store.Get(ctx, r.key(), version)
 	switch err := cmp.Or(refreshKind(rd.kinds, r), err); {
 	case errors.Is(err, fsm.ErrNotFound):
 		return response{}, apierrors.NewNotFound(r.resource(), r.info.Name)
 	case err != nil:
 		return response{}, err
+	case version == "":
+		o = renewed(rd.store.View(), o, rd.now())
 	}
 	return r.answer(http.StatusOK, o)
 }

@@ -3,6 +3,10 @@ package api
 import (
 	"errors"
 	"log/slog"
+	"maps"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
 // Server is the API as an http.Handler. It takes requests in, and hands them to the part that answers them.
@@ -38,7 +42,7 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, log: cfg.Log, timeout: timeout, bounds: bounds, out: out,
 		open:    &openPaths{leadership: cfg.Leadership, start: cfg.Start, release: cfg.Version, out: out},
-		reader:  &reader{store: cfg.Store, kinds: cfg.Kinds},
+		reader:  &reader{store: cfg.Store, kinds: cfg.Kinds, now: cfg.Now},
 		watches: &watches{store: cfg.Store, out: out, timeout: timeout},
 		connects: &connects{
 			store: cfg.Store, agents: cfg.Agents, admitter: admitter, authz: cfg.Authz, out: out, timeout: timeout,
@@ -49,7 +53,9 @@ func New(cfg Config) (*Server, error) {
 			timeout: timeout, log: cfg.Log,
 		},
 	}
-	s.computed = &computed{measures: cfg.Measures, store: cfg.Store, out: out, timeout: timeout}
+	measures := map[schema.GroupVersionKind]Measure{corev1.SchemeGroupVersion.WithKind("ComponentStatus"): components(cfg.Store)}
+	maps.Copy(measures, cfg.Measures)
+	s.computed = &computed{measures: measures, store: cfg.Store, out: out, timeout: timeout}
 	s.front = &frontProxy{servers: cfg.Aggregator, body: s.forwarder.body, out: out, timeout: timeout}
 	s.reviews = &reviews{cfg: &s.cfg, store: cfg.Store, admitter: admitter, take: s.forwarder.body, out: out, timeout: timeout}
 	return s, nil

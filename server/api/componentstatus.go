@@ -1,0 +1,35 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/storage"
+)
+
+// componentWait is how long a ComponentStatus waits for the leader.
+const componentWait = 3 * time.Second
+
+// components is the Measure of ComponentStatuses. The scheduler and the controllers are parts of the leader, so they count as
+// healthy while a leader with a quorum answers.
+func components(store *storage.Store) Measure {
+	return func(ctx context.Context, _ fsm.View, _, name string) (all []fsm.Value) {
+		ctx, cancel := context.WithTimeout(ctx, componentWait)
+		defer cancel()
+		health := corev1.ComponentCondition{Type: corev1.ComponentHealthy, Status: corev1.ConditionTrue, Message: "ok"}
+		if store.Linearize(ctx) != nil {
+			health.Status, health.Message, health.Error = corev1.ConditionFalse, "", "no leader answers; run holt status"
+		}
+		for _, component := range []string{"controller-manager", "scheduler"} {
+			if name == "" || name == component {
+				all = append(all, &corev1.ComponentStatus{ObjectMeta: metav1.ObjectMeta{Name: component},
+					Conditions: []corev1.ComponentCondition{health}})
+			}
+		}
+		return all
+	}
+}
