@@ -13,6 +13,9 @@ import (
 const (
 	resource = "namespaces"
 	pods     = "pods"
+	// delay is how long a deleted namespace keeps its content, as in Kubernetes. kubectl delete -f of a file that begins
+	// with the namespace needs that time to find the file's other objects.
+	delay = 5 * time.Second
 	// batch bounds how many objects one plan deletes.
 	batch = 500
 	// longestPause bounds the growing pause between two questions to other API servers.
@@ -56,6 +59,10 @@ func plan(v fsm.View, key fsm.Key, now time.Time, resources []string, remote Pur
 		return p
 	}
 	ns := stored.Value.(*corev1.Namespace)
+	if begin := ns.DeletionTimestamp.Add(delay); now.Before(begin) {
+		p.At(begin)
+		return p
+	}
 	left := deleteAll(v, &p, ns.Name, resources)
 	if remote != nil && left.resources[qualified(pods)] == 0 {
 		if left.remote = remote.Purge(v, ns); left.remote != nil {

@@ -3,6 +3,7 @@ package namespace_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,6 +15,7 @@ import (
 
 func newCluster(t *testing.T) (*ct.Cluster, *ct.Loop) {
 	c := ct.New(t)
+	c.Now = time.Now().Truncate(time.Second)
 	var resources []string
 	for _, k := range c.Kinds.All() {
 		if k.Namespaced {
@@ -32,7 +34,11 @@ func goes(c *ct.Cluster) bool {
 	return !there
 }
 
-func terminate(c *ct.Cluster) { c.Delete(ct.Get[*corev1.Namespace](c, "default")) }
+// terminate deletes the namespace, and lets the time pass in which it keeps its content.
+func terminate(c *ct.Cluster) {
+	c.Delete(ct.Get[*corev1.Namespace](c, "default"))
+	c.Now = c.Now.Add(5 * time.Second)
+}
 
 // told is a condition of the namespace, with its reason.
 func told(c *ct.Cluster, kind corev1.NamespaceConditionType) string {
@@ -77,6 +83,22 @@ func TestEverythingGoes(t *testing.T) {
 	}
 	for o := range c.Store.View().All() {
 		t.Errorf("%s is left", o.Key)
+	}
+}
+
+// kubectl delete -f deletes a file's namespace first, and reports the objects that it does not find afterwards.
+func TestContentStaysForFiveSeconds(t *testing.T) {
+	c, loop := newCluster(t)
+	c.Create(config("content"), ct.Pod("p", nil))
+	c.Delete(ct.Get[*corev1.Namespace](c, "default"))
+	c.Now = c.Now.Add(4 * time.Second)
+	c.Idle(loop)
+	if at := loop.Next(); !at.Equal(c.Now.Add(time.Second)) {
+		t.Fatalf("planned again at %v, and now is %v", at, c.Now)
+	}
+	c.Now = loop.Next()
+	if c.Settle(nil, loop); !goes(c) {
+		t.Error("the namespace is still there")
 	}
 }
 
