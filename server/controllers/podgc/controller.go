@@ -22,6 +22,8 @@ const (
 	Threshold = 12500
 	// look is how often they are counted.
 	look = 20 * time.Second
+	// quarantine is how long a new pod waits for the Node that its author has named, as in Kubernetes.
+	quarantine = 40 * time.Second
 )
 
 // everything is the key whose plan is about the pods that have ended. It watches namespaces because there always are
@@ -77,6 +79,10 @@ func podsOn(v fsm.View, node *fsm.Object) []fsm.Key {
 func collect(v fsm.View, p *controllers.Plan, pod *corev1.Pod, gone goneNodes, now time.Time) {
 	node, placed := v.Get(fsm.Key{Resource: nodes, Name: pod.Spec.NodeName})
 	orphaned := pod.Spec.NodeName != "" && !placed
+	if ends := pod.CreationTimestamp.Add(quarantine); orphaned && untouched(pod) && now.Before(ends) {
+		p.At(ends)
+		return
+	}
 	if orphaned && fence.Exclusive(pod) {
 		if dead := gone.since(pod.Spec.NodeName, now).Add(fence.Dead(pod)); now.Before(dead) { // the machine may be there still
 			p.At(dead)
@@ -99,6 +105,11 @@ func collect(v fsm.View, p *controllers.Plan, pod *corev1.Pod, gone goneNodes, n
 	default:
 		p.ForceDelete(pods, pod)
 	}
+}
+
+// untouched reports whether the pod is as it was created: not bound by a scheduler, not started, and not deleted.
+func untouched(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodPending && len(pod.Status.Conditions) == 0 && pod.DeletionTimestamp == nil
 }
 
 // forced reports whether the pod waits for nothing but its finalizers.
