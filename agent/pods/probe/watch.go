@@ -27,6 +27,10 @@ type Task struct {
 // retries of a look that could not be taken.
 const retries = 3
 
+// secondLook is the pause after a readiness probe's first look, if that fails. The first look comes before most programs
+// listen. The kubelet's comes about a second later, so a quick program is ready there without waiting for a whole period.
+const secondLook = time.Second
+
 // The reasons of events, as the kubelet's.
 const (
 	reasonUnhealthy = "Unhealthy"
@@ -41,16 +45,26 @@ func Watch(ctx context.Context, task Task) {
 	}
 	timer := time.NewTimer(time.Until(task.Started.Add(FirstDelay(task.Spec))))
 	defer timer.Stop()
-	for {
+	// The kubelet's first look is at the end of the first period. An earlier failure must not bring a restart nearer.
+	counts := task.Started.Add(Period(task.Spec))
+	for first := true; ; first = false {
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 			return
 		}
 		timer.Reset(Period(task.Spec))
+		early := time.Now().Before(counts)
 		outcome, err := look(ctx, task)
 		if ctx.Err() != nil {
 			return
+		}
+		switch failed := err != nil || outcome.Result == Failure; {
+		case failed && task.Kind != Readiness && early:
+			timer.Reset(time.Until(counts))
+			continue
+		case failed && task.Kind == Readiness && first && task.Before == Undecided:
+			timer.Reset(secondLook)
 		}
 		tell(task, outcome, err)
 		if err != nil {

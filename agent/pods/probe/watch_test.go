@@ -73,8 +73,33 @@ func TestAStartupProbeEndsWithItsFirstState(t *testing.T) {
 	if !slices.Equal(got.looks, []int{0, 1, 2, 3, 4}) || got.states[4] != probe.Passed {
 		t.Errorf("%+v", got)
 	}
-	got = watch(t, probe.Startup, corev1.Probe{PeriodSeconds: 1, FailureThreshold: 4}, late)
+	got = watch(t, probe.Startup, corev1.Probe{PeriodSeconds: 1, FailureThreshold: 3}, late)
 	if len(got.looks) != 4 || got.states[3] != probe.Failed {
+		t.Errorf("%+v", got)
+	}
+}
+
+// Kubernetes promises a program failureThreshold times periodSeconds for its start.
+func TestAFailureInTheFirstPeriodDoesNotCount(t *testing.T) {
+	for _, kind := range []probe.Kind{probe.Startup, probe.Liveness} {
+		for _, delay := range []int32{0, 3} {
+			got := watch(t, kind, corev1.Probe{InitialDelaySeconds: delay, PeriodSeconds: 10, FailureThreshold: 2}, always(bad))
+			if !slices.Equal(got.looks, []int{int(delay), 10, 20}) || got.states[20] != probe.Failed || len(got.events) != 2 {
+				t.Errorf("%s after %d s: %+v", kind, delay, got)
+			}
+		}
+	}
+	if got := watch(t, probe.Startup, corev1.Probe{PeriodSeconds: 10}, always(good)); got.states[0] != probe.Passed {
+		t.Errorf("a success has to wait: %+v", got)
+	}
+}
+
+func TestAReadinessProbeRepeatsItsFirstLookSoon(t *testing.T) {
+	got := watch(t, probe.Readiness, corev1.Probe{PeriodSeconds: 10}, always(bad))
+	if !slices.Equal(got.looks, []int{0, 1, 11, 21}) {
+		t.Errorf("%+v", got)
+	}
+	if got = watch(t, probe.Readiness, corev1.Probe{PeriodSeconds: 10}, always(good)); !slices.Equal(got.looks, []int{0, 10, 20}) {
 		t.Errorf("%+v", got)
 	}
 }
