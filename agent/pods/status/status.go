@@ -187,6 +187,7 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 	}
 	all := []corev1.PodCondition{
 		cond(corev1.PodReadyToStartContainers, f.SandboxReady, "", ""), initialized, ready, containersReady,
+		cond(corev1.PodScheduled, true, "", ""),
 	}
 	if f.RestartAll && !f.Final {
 		all = append(all, corev1.PodCondition{Type: corev1.AllContainersRestarting, Status: corev1.ConditionTrue,

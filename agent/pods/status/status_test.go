@@ -189,6 +189,18 @@ func TestMerge(t *testing.T) {
 	}
 }
 
+func TestAllConditionsFollowTheGeneration(t *testing.T) {
+	scheduled := corev1.PodCondition{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, ObservedGeneration: 1,
+		LastTransitionTime: status.Time(noon)}
+	p := pod(corev1.RestartPolicyAlways)
+	got := status.Merge(corev1.PodStatus{Conditions: []corev1.PodCondition{scheduled}}, status.Of(p, &status.Facts{}), noon.Add(time.Hour))
+	for _, c := range got.Conditions {
+		if c.ObservedGeneration != p.Generation || c.Type == corev1.PodScheduled && !c.LastTransitionTime.Equal(&scheduled.LastTransitionTime) {
+			t.Errorf("condition %+v", c)
+		}
+	}
+}
+
 func TestContainersOfAPodWithInitContainersWaitAsPodInitializing(t *testing.T) {
 	pod := &corev1.Pod{Spec: corev1.PodSpec{InitContainers: []corev1.Container{{Name: "init"}}, Containers: []corev1.Container{{Name: "main"}}}}
 	initialized := &status.Facts{Containers: map[string]*status.Container{"init": {Ended: &corev1.ContainerStateTerminated{}}}}
