@@ -33,9 +33,9 @@ var emptyDirType = volumeType{
 func makeEmptyDir(dir string, v *corev1.EmptyDirVolumeSource, pod *corev1.Pod) error {
 	group := fsGroup(pod)
 	if v.Medium == corev1.StorageMediumMemory {
-		options := "mode=777"
+		options := "mode=1777" // with the sticky bit, as the kubelet mounts it
 		if group != nil {
-			options = fmt.Sprintf("mode=2777,gid=%d", *group)
+			options = fmt.Sprintf("mode=3777,gid=%d", *group)
 		}
 		if size := memorySize(v, pod); size > 0 {
 			options += fmt.Sprintf(",size=%d", size)

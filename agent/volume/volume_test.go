@@ -404,7 +404,11 @@ func TestAnEmptyDirIsFinishedAfterACrash(t *testing.T) {
 		}
 		f.make()
 		info, err := os.Stat(dir)
-		if err != nil || info.Mode() != os.ModeDir|os.ModeSetgid|0o777 || info.Sys().(*syscall.Stat_t).Gid != 4321 {
+		want := os.ModeDir | os.ModeSetgid | 0o777
+		if medium == corev1.StorageMediumMemory {
+			want |= os.ModeSticky
+		}
+		if err != nil || info.Mode() != want || info.Sys().(*syscall.Stat_t).Gid != 4321 {
 			t.Errorf("%q: %+v, %v", medium, info, err)
 		}
 		if err := os.Chmod(dir, 0o700); err != nil {
