@@ -33,7 +33,7 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		return kubeletPort{}, fmt.Errorf("kubelet port: %w; stop the process that has the port", err)
 	}
 	handler := streams.Handler(streams.Config{
-		LogDir: cfg.data("logs"), Allow: streams.FromServer, Pods: desired.Pods,
+		LogDir: cfg.data("logs"), Allow: streams.FromServer, Pods: desired.Pods, RunningPods: w.pods.RunningPods,
 		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: w.health.meter.Handler(),
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision,
 		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize,

@@ -73,6 +73,20 @@ func TestOnFailureEndsWithSuccess(t *testing.T) {
 	}
 }
 
+func TestRunningPodsAreThoseWithAProcess(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.api.create(newPod("done", container("main", "exists", "/inside")))
+	n.api.create(newPod("busy", container("main", "sleep")))
+	n.waitPhase("done", corev1.PodSucceeded)
+	n.waitReady("busy")
+	if got := n.RunningPods(); len(got) != 1 || got[0].Name != "busy" || got[0].Spec.Containers[0].Image != testImage {
+		t.Errorf("running: %v", got)
+	}
+	n.api.remove("busy")
+	n.await("no pod to run", func() bool { return len(n.RunningPods()) == 0 })
+}
+
 func TestDeletionIsGraceful(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)

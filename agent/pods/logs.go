@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/pods/status"
@@ -86,6 +87,19 @@ func (l *logs) find(container string, previous bool) (number int, done <-chan st
 	return a.number, a.done, true
 }
 
+// running names the containers whose latest attempt has not ended, in order.
+func (l *logs) running() (names []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for name, a := range l.attempts {
+		if !a.ended {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // reason says what a container without an attempt waits for.
 func (l *logs) reason(pod *corev1.Pod, container string) string {
 	l.mu.Lock()
@@ -139,5 +153,29 @@ func (m *Manager) Running() []types.UID {
 		out = append(out, uid)
 	}
 	slices.Sort(out)
+	return out
+}
+
+// RunningPods lists the pods that have a running container, also if the API no longer has them. As in a kubelet's
+// /runningpods, a pod has only its identity, and the names and images of these containers.
+func (m *Manager) RunningPods() []*corev1.Pod {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var out []*corev1.Pod
+	for _, w := range m.workers {
+		pod, _ := w.state.desired()
+		if pod == nil {
+			continue
+		}
+		running := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID}}
+		for _, name := range w.state.logs.running() {
+			if c := findContainer(pod, name); c != nil {
+				running.Spec.Containers = append(running.Spec.Containers, corev1.Container{Name: name, Image: c.Image})
+			}
+		}
+		if len(running.Spec.Containers) > 0 {
+			out = append(out, running)
+		}
+	}
 	return out
 }

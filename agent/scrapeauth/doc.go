@@ -1,5 +1,5 @@
-// Package scrapeauth decides whether a bearer token may read a node's metrics. Like a kubelet, it asks the API with a
-// TokenReview and a SubjectAccessReview.
+// Package scrapeauth decides whether a bearer token may read a node's metrics and documents. Like a kubelet, it asks the API
+// with a TokenReview and a SubjectAccessReview.
 //
 // Invariants:
 //   - The caches are bounded, and hold hashes of tokens. Refusals cannot displace permissions.

@@ -2,18 +2,19 @@
 //
 //	GET /logs/{namespace}/{pod}/{container}?follow=&tailLines=&sinceSeconds=&sinceTime=&timestamps=&previous=&limitBytes=
 //	GET /containerLogs/{namespace}/{pod}/{container}, the kubelet's path for the same
+//	GET /logs/, /logs/pods/..., the files of these logs
 //	GET, POST /exec/{namespace}/{pod}/{container}?command=&input=&output=&error=&tty=
 //	GET, POST /attach/{namespace}/{pod}/{container}?input=&output=&error=&tty=
 //	GET, POST /portForward/{namespace}/{pod}
 //	GET /dial/{namespace}/{pod}/{port}
 //	GET /metrics
 //	GET /metrics/resource, /metrics/cadvisor, /metrics/probes, /stats/summary
-//	GET /pods, /configz
+//	GET /pods, /runningpods, /configz
 //	GET /healthz
 //
 // Invariants:
-//   - Config.Allow must accept every request, except requests for /healthz. Config.AuthorizeToken can open the metrics
-//     and /stats/summary, and nothing else.
+//   - Config.Allow must accept every request, except requests for /healthz without a token. Config.AuthorizeToken can open
+//     the metrics, /stats/summary, /pods, /runningpods, /configz and /healthz. It opens no log and no stream.
 //   - A log is opened below Config.LogDir without following any link, and must be a regular file. So a container
 //     cannot make the agent read another file.
 //   - A reader holds a bounded buffer, however long the lines and the log are.

@@ -12,8 +12,9 @@ import (
 // handleDocuments registers the JSON documents of a kubelet. Clients ask for them with and without a final slash.
 func handleDocuments(mux *http.ServeMux, cfg Config, log *slog.Logger) {
 	for path, document := range map[string]func() any{
-		"/pods":    func() any { return podList(cfg.Pods()) },
-		"/configz": func() any { return map[string]any{"kubeletconfig": cfg.Settings} },
+		"/pods":        func() any { return podList(cfg.Pods()) },
+		"/runningpods": func() any { return podList(cfg.RunningPods()) },
+		"/configz":     func() any { return map[string]any{"kubeletconfig": cfg.Settings} },
 	} {
 		serve := func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")

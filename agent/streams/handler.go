@@ -42,8 +42,8 @@ type Config struct {
 	Probes http.Handler
 	// Sites serves feed.AgentPath; it may be nil.
 	Sites http.HandlerFunc
-	// Pods lists the node's pods; nil means that it has no pods.
-	Pods func() []*corev1.Pod
+	// Pods lists the node's pods, and RunningPods the pods with a running container; nil means no pods.
+	Pods, RunningPods func() []*corev1.Pod
 	// Settings is the KubeletConfiguration that /configz shows.
 	Settings map[string]any
 	// Allow tells whether a request comes from a server of the cluster.
@@ -55,13 +55,22 @@ type Config struct {
 // Handler serves what servers ask of a node.
 func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 	private := http.NewServeMux()
-	if cfg.Pods == nil {
-		cfg.Pods = func() []*corev1.Pod { return nil }
+	for _, list := range []*func() []*corev1.Pod{&cfg.Pods, &cfg.RunningPods} {
+		if *list == nil {
+			*list = func() []*corev1.Pod { return nil }
+		}
 	}
 	reads := newLogReads(cfg, source)
 	logs := &logHandler{cfg: cfg, source: source, reads: reads, log: log}
 	private.Handle("GET /logs/{namespace}/{pod}/{container}", logs)
 	private.Handle("GET /containerLogs/{namespace}/{pod}/{container}", logs)
+	private.Handle("GET /logs/", &logFolder{dir: cfg.LogDir, log: log})
+	private.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		if _, err := w.Write([]byte("ok")); err != nil {
+			log.Debug("answer to a health check", "error", err)
+		}
+	})
 	handleDocuments(private, cfg, log)
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		private.Handle(method+" /exec/{namespace}/{pod}/{container}", &remoteHandler{source: source, log: log})
@@ -87,12 +96,7 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 		writeError(w, apierrors.NewGenericServerResponse(http.StatusNotFound, r.Method, nodePath, r.URL.Path, "", 0, false), log)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/healthz" && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
-			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-			if _, err := w.Write([]byte("ok")); err != nil {
-				log.Debug("answer to a health check", "error", err)
-			}
-		} else if err := authorize(cfg, r); err != nil {
+		if err := authorize(cfg, r); err != nil {
 			writeError(w, err, log)
 		} else {
 			private.ServeHTTP(w, r)

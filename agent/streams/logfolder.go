@@ -1,0 +1,57 @@
+package streams
+
+import (
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+)
+
+// logFolder serves /logs/. A kubelet has all of /var/log there. This has only its folder pods, because the machine's
+// other logs tell more than any right in the cluster should.
+type logFolder struct {
+	dir string
+	log *slog.Logger
+}
+
+func (h *logFolder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	switch path := r.URL.Path; {
+	case r.URL.Query().Has("query"):
+		writeError(w, apierrors.NewBadRequest("a node answers no log queries; run journalctl on the node"), h.log)
+	case path == "/logs/":
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		if _, err := fmt.Fprint(w, "<!doctype html>\n<pre>\n<a href=\"pods/\">pods/</a>\n</pre>\n"); err != nil {
+			h.log.Debug("a listing was not sent", "error", err)
+		}
+	case strings.HasPrefix(path, "/logs/pods/"):
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8") // a container's output stays text; listings set their own type
+		http.StripPrefix("/logs/pods", http.FileServerFS(h)).ServeHTTP(w, r)
+	default:
+		writeError(w, apierrors.NewNotFound(schema.GroupResource{Resource: "logs"},
+			strings.TrimPrefix(path, "/logs/")), h.log)
+	}
+}
+
+// Open implements fs.FS. It opens only folders and regular files, and follows no link.
+func (h *logFolder) Open(name string) (fs.File, error) {
+	top, err := os.Open(h.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer top.Close()
+	f, err := openBelow(top, name, unix.O_DIRECTORY)
+	if err != nil {
+		f, err = openBelow(top, name, 0)
+	}
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+	}
+	return f, nil
+}
