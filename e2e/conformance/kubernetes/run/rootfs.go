@@ -46,6 +46,16 @@ func skeleton() ociarchive.Layer {
 	}
 }
 
+// busyboxShell is /bin/sh of the busybox image. The real image's shell passes on variables with names such as data-1, and
+// Debian's older busybox drops them. So bash takes over for such an environment. It cannot do so always, because other tests
+// expect the messages of busybox.
+const busyboxShell = `#!/usr/bin/bash
+while IFS= read -r -d '' entry; do
+	[[ $entry =~ ^[A-Za-z_][A-Za-z0-9_]*= ]] || exec -a "$0" /usr/bin/bash "$@"
+done </proc/self/environ
+exec -a "$0" /usr/lib/busybox/sh "$@"
+`
+
 // busyboxLayer has busybox under all its names.
 func busyboxLayer() (ociarchive.Layer, error) {
 	if err := mustBeStatic(busybox); err != nil {
@@ -63,7 +73,9 @@ func busyboxLayer() (ociarchive.Layer, error) {
 			layer["/bin/"+name] = ociarchive.File{Link: "busybox"}
 		}
 	}
-	return layer, nil
+	layer["/bin/sh"] = ociarchive.File{Data: []byte(busyboxShell), Mode: 0o755}
+	layer["/usr/lib/busybox/sh"] = ociarchive.File{Link: "/bin/busybox"}
+	return layer, debianimage.AddPrograms(layer, "bash")
 }
 
 func mustBeStatic(program string) error {
@@ -87,7 +99,7 @@ func debianLayers() (base, network ociarchive.Layer, err error) {
 	if err := debianimage.AddPrograms(base, basePrograms); err != nil {
 		return nil, nil, err
 	}
-	network = ociarchive.Layer{"/usr/bin/nc": {Link: "nc.openbsd"}}
+	network = ociarchive.Layer{"/usr/bin/nc": {Link: "nc.openbsd"}, "/usr/bin/netstat": {Source: busybox, Mode: 0o755}}
 	if err := debianimage.AddPrograms(network, networkPrograms); err != nil {
 		return nil, nil, err
 	}
