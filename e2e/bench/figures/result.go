@@ -27,7 +27,7 @@ type Result struct {
 	Busy float64 `json:"busy,omitempty"`
 	// Table is the result of a benchmark.
 	Table *Table `json:"table,omitempty"`
-	// Outcomes are the result of Kubernetes' tests: "passed", "failed" or "skipped", by the test's full name.
+	// Outcomes are the result of Kubernetes' tests: "passed", "failed", "skipped" or "differs", by the test's full name.
 	Outcomes map[string]string `json:"outcomes,omitempty"`
 }
 

@@ -7,5 +7,5 @@
 //
 // The newest result with a table of that name replaces the text between them, together with its command, commit and
 // hardware. A table stays as it is if it has no result, or if figures.Result.Check refuses its newest one.
-// Conformance runs are merged: each test counts with its newest outcome.
+// Conformance runs are merged: each test counts with its newest outcome. The wide list shows its newest run.
 package main

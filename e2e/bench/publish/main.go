@@ -43,6 +43,7 @@ func publish(root string, out io.Writer) error {
 		return err
 	}
 	maps.Copy(blocks, conformance)
+	maps.Copy(blocks, wideBlocks(results))
 
 	texts := make([]string, len(pages))
 	for i, page := range pages {

@@ -92,6 +92,20 @@ func TestPublish(t *testing.T) {
 	}
 }
 
+func TestTheWideListShowsItsNewestRun(t *testing.T) {
+	root := checkout(t)
+	for i, outcomes := range []map[string]string{
+		{"old": "failed"}, {"a": "passed", "b": "passed", "c": "failed", "d": "differs", "e": "skipped"},
+	} {
+		r := figures.Result{Command: figures.Begin("make conformance", "LIST="+wideList).Command, Outcomes: outcomes, Time: time.Unix(int64(i), 0)}
+		testkit.Must(t, r.Save(filepath.Join(root, figures.Dir)))
+	}
+	testkit.Must(t, publish(root, io.Discard))
+	if got := allPages(t, root); !strings.Contains(got, "| 5 | 2 | 1 | 1 | 1 |") || !strings.Contains(got, "failed:\n\n- c\n\n") {
+		t.Error("the pages lack the totals or the failed test")
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	for cause, spoil := range map[string]func(*figures.Result){
 		"it is a quick run":         func(r *figures.Result) { r.Quick = true },

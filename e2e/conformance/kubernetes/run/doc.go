@@ -5,6 +5,7 @@
 // are left out, and their tests fail to pull them. The cluster is removed at the end, also after an interrupt.
 //
 // -focus or -list selects the tests. A list has one full name a line; empty lines and lines that begin with # are skipped.
+// "differs:" before a name marks a true difference, which the comment above explains. That test runs, and may fail.
 // All tests share one cluster. -parallel N runs N tests at once, and then the [Serial] tests alone. Arguments after -- go
 // to e2e.test.
 //

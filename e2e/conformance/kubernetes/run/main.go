@@ -73,7 +73,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	pattern, names, err := o.pattern()
+	tests, err := o.read()
 	if err != nil {
 		return err
 	}
@@ -100,24 +100,25 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	measured := o.beginResult()
 	var failure error
 	if o.cloud {
-		failure = likeInCloud(ctx, c, func() error { return o.test(ctx, c, pattern) })
+		failure = likeInCloud(ctx, c, func() error { return o.test(ctx, c, tests.pattern) })
 	} else {
-		failure = o.test(ctx, c, pattern)
+		failure = o.test(ctx, c, tests.pattern)
 	}
 	if ctx.Err() != nil {
-		failure, names = errors.Join(ctx.Err(), failure), nil // what did not run is not missing
+		failure, tests.names = errors.Join(ctx.Err(), failure), nil // what did not run is not missing
 	}
 	report, err := readReport(o.junit())
 	if err != nil {
 		return errors.Join(failure, fmt.Errorf("%w; see %s", err, o.output()))
 	}
+	report.excuse(tests.differences)
 	if err := report.print(out); err != nil {
 		return err
 	}
 	if _, err := fmt.Fprintf(out, "\nthe whole output: %s\nJUnit: %s\n", o.output(), o.junit()); err != nil {
 		return err
 	}
-	return errors.Join(report.verdict(), report.missing(names), failure, o.saveResult(measured, report))
+	return errors.Join(report.verdict(), report.missing(tests.names), failure, o.saveResult(measured, report))
 }
 
 // test runs the suite on a cluster. The suite's own exit status is 1 when a test failed, which the report tells better.

@@ -10,11 +10,12 @@ import (
 	"strings"
 )
 
-// The three outcomes of a test.
+// The outcomes of a test.
 const (
 	passed  = "passed"
 	failed  = "failed"
 	skipped = "skipped"
+	differs = "differs" // the test failed, and its list marks it as a true difference
 )
 
 // result is one test that was selected.
@@ -103,6 +104,15 @@ func firstLines(text string) string {
 	return strings.Join(lines[:min(len(lines), reasonLines)], "\n")
 }
 
+// excuse changes the outcome of the failed tests that have an explanation.
+func (r report) excuse(differences map[string]string) {
+	for i, one := range r {
+		if why := differences[one.name]; why != "" && one.outcome == failed {
+			r[i].outcome, r[i].reason = differs, why
+		}
+	}
+}
+
 // print writes a line for each test, and the counts.
 func (r report) print(w io.Writer) error {
 	var b strings.Builder
@@ -112,7 +122,11 @@ func (r report) print(w io.Writer) error {
 			fmt.Fprintf(&b, "                   %s\n", strings.TrimRight(line, "\n"))
 		}
 	}
-	fmt.Fprintf(&b, "\n%d %s, %d %s, %d %s\n", r.count(passed), passed, r.count(failed), failed, r.count(skipped), skipped)
+	fmt.Fprintf(&b, "\n%d %s, %d %s, %d %s", r.count(passed), passed, r.count(failed), failed, r.count(skipped), skipped)
+	if n := r.count(differs); n > 0 {
+		fmt.Fprintf(&b, ", %d with a true difference", n)
+	}
+	b.WriteString("\n")
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -13,28 +13,50 @@ type selection struct {
 	list  string // a file of full names
 }
 
-// pattern is a regular expression for the full names of the selected tests, and the names if they are listed.
-func (s selection) pattern() (pattern string, names []string, err error) {
+// differenceMark begins the line of a listed test that fails for a true difference. The comment above the line explains it.
+const differenceMark = "differs:"
+
+// selected is what a selection amounts to. Only a list has names and differences.
+type selected struct {
+	pattern     string // a regular expression for the full names of the tests
+	names       []string
+	differences map[string]string // the explanation, by the test's name
+}
+
+func (s selection) read() (selected, error) {
 	if s.list == "" {
 		_, err := regexp.Compile(s.focus)
-		return s.focus, nil, err
+		return selected{pattern: s.focus}, err
 	}
 	data, err := os.ReadFile(s.list)
 	if err != nil {
-		return "", nil, err
+		return selected{}, err
 	}
+	out := selected{differences: map[string]string{}}
 	var quoted []string
+	comment := ""
 	for line := range strings.Lines(string(data)) {
-		name := strings.TrimSpace(line)
-		if name == "" || strings.HasPrefix(name, "#") {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			comment = strings.TrimLeft(line, "# ")
 			continue
 		}
-		names = append(names, name)
+		name, marked := strings.CutPrefix(line, differenceMark)
+		name = strings.TrimSpace(name)
+		if marked {
+			if comment == "" {
+				return selected{}, fmt.Errorf("%s: explain the difference in a comment directly above %q", s.list, line)
+			}
+			out.differences[name] = comment
+		}
+		comment = ""
+		out.names = append(out.names, name)
 		quoted = append(quoted, regexp.QuoteMeta(name))
 	}
-	if len(names) == 0 {
-		return "", nil, fmt.Errorf("%s names no test", s.list)
+	if len(quoted) == 0 {
+		return selected{}, fmt.Errorf("%s names no test", s.list)
 	}
 	// What the suite matches is the full name with the name of the suite in front of it.
-	return `(?:^|\s)(?:` + strings.Join(quoted, "|") + `)$`, names, nil
+	out.pattern = `(?:^|\s)(?:` + strings.Join(quoted, "|") + `)$`
+	return out, nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,15 +17,15 @@ func TestAListSelectsItsTestsAndNoOthers(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pattern, names, err := selection{list: file}.pattern()
+	tests, err := selection{list: file}.read()
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []string{"[sig-a] Things (x) should work [Conformance]", "[sig-b] *other* things [Serial]"}
-	if diff := cmp.Diff(want, names); diff != "" {
+	if diff := cmp.Diff(want, tests.names); diff != "" {
 		t.Errorf("the names (-want +got):\n%s", diff)
 	}
-	re := regexp.MustCompile(pattern)
+	re := regexp.MustCompile(tests.pattern)
 	for text, match := range map[string]bool{
 		"Kubernetes e2e suite [sig-a] Things (x) should work [Conformance]":      true,
 		"Kubernetes e2e suite [sig-b] *other* things [Serial]":                   true,
@@ -42,10 +43,16 @@ func TestWhatCannotSelectIsRefused(t *testing.T) {
 	if err := os.WriteFile(empty, []byte("# nothing\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	unexplained := filepath.Join(t.TempDir(), "unexplained")
+	if err := os.WriteFile(unexplained, []byte("# about a\na\ndiffers: b\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for name, s := range map[string]selection{
+		"a difference without an explanation": {list: unexplained},
+
 		"a bad expression": {focus: "("}, "no file": {list: empty + "-none"}, "an empty file": {list: empty},
 	} {
-		if _, _, err := s.pattern(); err == nil {
+		if _, err := s.read(); err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
@@ -108,5 +115,46 @@ failed     0.0s  e panics
 	}
 	if err := (report{}).verdict(); err == nil {
 		t.Error("a run without a test is a success")
+	}
+}
+
+func TestOnlyAMarkedTestMayFail(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "list")
+	if err := os.WriteFile(file, []byte("# No etcd.\ndiffers: a\n# Not on every kernel.\ndiffers: b\nc\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	tests, err := selection{list: file}.read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := report{{name: "a", outcome: failed}, {name: "b", outcome: passed}, {name: "c", outcome: failed}}
+	r.excuse(tests.differences)
+	var b strings.Builder
+	if err := errors.Join(r.print(&b), r.missing(tests.names), r[:2].verdict()); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"differs    0.0s  a\n", "No etcd.", "1 passed, 1 failed, 0 skipped, 1 with a true difference\n"} {
+		if !strings.Contains(b.String(), want) {
+			t.Errorf("the report lacks %q:\n%s", want, &b)
+		}
+	}
+	if r.verdict() == nil {
+		t.Error("the failure of c is a success")
+	}
+}
+
+func TestTheManualExplainsEachDifferenceOfTheWideList(t *testing.T) {
+	tests, err := selection{list: "wide.txt"}.read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := os.ReadFile("../../../../docs/reference/conformance.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, why := range tests.differences {
+		if !strings.Contains(string(page), why) {
+			t.Errorf("conformance.md lacks %q, the explanation of %s", why, name)
+		}
 	}
 }
