@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -67,15 +68,18 @@ func widget(name, spec string) string {
 type customCluster struct {
 	*cluster
 	loops []*controllertest.Loop
+	now   *time.Time // the controllers' clock
 }
 
 func newCustomCluster(t testing.TB) customCluster {
 	state, clients := controllertest.New(t), serviceclient.New(nil, nil)
 	t.Cleanup(clients.Close)
+	state.Now = time.Now().Add(time.Hour) // delays are over
 	state.Kinds.Extend(customresources.NewCatalog(state.Store, clients).Kinds)
 	c := newClusterOf(t, state.Store, func(cfg *api.Config) { cfg.Kinds = state.Kinds })
 	c.url = serve(t, newHTTP(c.handler()))
-	return customCluster{c, state.Loops(definitions.NewNaming(state.Kinds), definitions.NewFinalizer(), garbage.New(state.Kinds))}
+	return customCluster{c, state.Loops(definitions.NewNaming(state.Kinds), definitions.NewFinalizer(), garbage.New(state.Kinds)),
+		&state.Now}
 }
 
 func newWidgetCluster(t testing.TB, spec string) customCluster {
@@ -218,6 +222,22 @@ func TestNamesGoToOneDefinition(t *testing.T) {
 	c.settle()
 	c.settle()
 	c.must("GET", "/apis/example.com/v1/gadgets", "", 200)
+}
+
+// kubectl delete -f deletes a file's definition first, and reports the objects that it does not find afterwards.
+func TestObjectsOutlastTheirDefinitionForAMoment(t *testing.T) {
+	c := newWidgetCluster(t, widgetSpec)
+	c.must("POST", widgets, `{"metadata":{"name":"a"}}`, 201)
+	c.must("POST", widgets, `{"metadata":{"name":"b"}}`, 201)
+	var deleted metav1.PartialObjectMetadata
+	c.must("DELETE", widgetCRD, "", 200).decode(t, &deleted)
+	*c.now = deleted.DeletionTimestamp.Add(time.Second)
+	c.settle()
+	c.must("DELETE", widgets+"/a", "", 200)
+	c.settle()
+	*c.now = c.now.Add(time.Second)
+	c.settle()
+	c.must("GET", widgetCRD, "", 404)
 }
 
 func TestDeletedDefinitionLeavesNothing(t *testing.T) {

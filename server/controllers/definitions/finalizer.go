@@ -11,8 +11,13 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// batch bounds how many objects one plan deletes.
-const batch = 500
+const (
+	// batch bounds how many objects one plan deletes.
+	batch = 500
+	// delay is how long the objects outlast their definition's deletionTimestamp, which has whole seconds. kubectl delete -f
+	// of a file that begins with the definition needs that time to find the objects. In Kubernetes it finds the first ones.
+	delay = 2 * time.Second
+)
 
 // NewFinalizer returns the controller that deletes the objects of deleted definitions.
 func NewFinalizer() controllers.Controller {
@@ -36,16 +41,23 @@ func finalizing(d *definition) bool {
 	return d.DeletionTimestamp != nil && apihelpers.CRDHasFinalizer(d, apiextensionsv1.CustomResourceCleanupFinalizer)
 }
 
-func planDeletion(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
+func planDeletion(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	var p controllers.Plan
 	stored, defined := v.Get(key)
 	if defined && !finalizing(stored.Value.(*definition)) {
 		return p
 	}
+	var begin time.Time
+	if defined {
+		begin = stored.Value.GetDeletionTimestamp().Add(delay)
+	}
 	empty := true
 	for o := range v.List(kinds.CustomObjects+key.Name, "") {
 		empty = false
 		switch {
+		case now.Before(begin):
+			p.At(begin)
+			return p
 		case len(p.Changes) == batch:
 			return p
 		case o.Value.GetDeletionTimestamp() == nil:
