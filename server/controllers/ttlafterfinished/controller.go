@@ -12,7 +12,12 @@ import (
 	"github.com/holt-project/holt/server/writepath"
 )
 
-const resource = "jobs.batch"
+const (
+	resource = "jobs.batch"
+	// leastAge is the age below which no Job is deleted. In Kubernetes even the shortest Job takes seconds, and clients
+	// count on that to begin kubectl wait or kubectl logs after they have created it.
+	leastAge = 5 * time.Second
+)
 
 // New returns the controller.
 func New() controllers.Controller {
@@ -34,7 +39,11 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	if end == nil || j.Spec.TTLSecondsAfterFinished == nil || j.DeletionTimestamp != nil {
 		return p
 	}
-	if at := end.LastTransitionTime.Add(time.Duration(*j.Spec.TTLSecondsAfterFinished) * time.Second); now.Before(at) {
+	at := end.LastTransitionTime.Add(time.Duration(*j.Spec.TTLSecondsAfterFinished) * time.Second)
+	if least := j.CreationTimestamp.Add(leastAge); at.Before(least) {
+		at = least
+	}
+	if now.Before(at) {
 		p.At(at)
 		return p
 	}
