@@ -18,6 +18,8 @@ const (
 	accounts = "serviceaccounts"
 	// retry is the pause before a token that could not be made is tried again.
 	retry = 10 * time.Second
+	// patience is how long a new Secret waits for its account, which may be the next object of the same file.
+	patience = 5 * time.Second
 )
 
 // Signer makes the token of an account for a Secret. The same ones must always get the same token while the keys stay.
@@ -68,7 +70,11 @@ func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer) controllers.Pla
 	}
 	sa := accountOf(v, secret)
 	if sa == nil {
-		p.Delete(resource, secret)
+		if ends := secret.CreationTimestamp.Add(patience); len(secret.Data[corev1.ServiceAccountTokenKey]) == 0 && now.Before(ends) {
+			p.At(ends)
+		} else {
+			p.Delete(resource, secret)
+		}
 		return p
 	}
 	ca, have := clusterkeys.Bundle(v, clusterkeys.Key), string(secret.Data[corev1.ServiceAccountTokenKey])
