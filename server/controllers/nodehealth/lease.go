@@ -42,8 +42,8 @@ func leaseEnds(v fsm.View, node string) time.Time {
 	return lease.Spec.RenewTime.Add(leaseGrace)
 }
 
-// showLease gives a node that gossip knows the Lease that people and tools look for. It is never renewed, and says so by
-// having no time of it: gossip tells that the node lives, and an idle cluster writes nothing.
+// showLease gives a node that gossip knows the Lease that people and tools look for. The stored Lease has no renewal
+// time, because an idle cluster writes nothing. The API adds that time to a get.
 func showLease(p *controllers.Plan, v fsm.View, node *corev1.Node, now time.Time) {
 	if _, ok := v.Get(fsm.Key{Resource: "namespaces", Name: corev1.NamespaceNodeLease}); !ok || leaseOf(v, node.Name) != nil {
 		return
