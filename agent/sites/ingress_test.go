@@ -111,6 +111,7 @@ func TestAnnotations(t *testing.T) {
 		{canary + "canary-by-header: Try; canary-by-cookie: try", "h/ -> 200 a", "h/ Try:always -> 200 b",
 			"h/ Cookie:try=always -> 200 b", "h/ Try:never Cookie:try=always -> 200 a"},
 		{canary + "canary-weight: 100", "h/ -> 200 b"},
+		{site + "class holt & j; Prefix h/ gone; canary: true; canary-weight: 100; canary-by-header: Try", "h/ -> 200 a", "h/ Try:always -> 200 a"},
 		{site + "limit-rps: 5", "h/ -> 200 a"},
 
 		{site + "whitelist-source-range: 10.0.0.0/8, 127.0.0.1", "h/ -> 200 a"},
@@ -124,6 +125,33 @@ func TestAnnotations(t *testing.T) {
 		{"open; Prefix h/ b & i; Prefix h/admin a; configuration-snippet: deny all", "h/admin -> 503", "h/ -> 200 b"},
 		{"i; Prefix h/ secure; ssl-passthrough: true; whitelist-source-range: 10.0.0.0/8", "https://h/ -> 503"},
 	}, users)
+}
+
+func TestChallengesNeedNoLogin(t *testing.T) {
+	const token = "h/.well-known/acme-challenge/t"
+	const site, solved = "i; Prefix h/ a; ImplementationSpecific " + token + " b; ", token + " -> 200 b /.well-known/acme-challenge/t"
+	runCases(t, []ingressCase{
+		{site + "auth-type: basic; auth-secret: missing", solved, "h/ -> 503", token + "/../../../x -> 503"},
+		{site + "auth-url: http://c/check; rewrite-target: /x; use-regex: true", solved, "h/ -> 401"},
+		{site + "force-ssl-redirect: true", solved, "h/ -> 308"},
+		{site + "whitelist-source-range: 10.0.0.0/8", token + " -> 403"},
+		{"i; Prefix h/ a; auth-url: http://c/check", token + " -> 401"},
+		{"i; ImplementationSpecific " + token + "|/x a; use-regex: true; auth-url: http://c/check", "h/x -> 401"},
+	})
+}
+
+func TestCertificatesOfUnlistedHosts(t *testing.T) {
+	const none = "certificate Holt has no"
+	runCases(t, []ingressCase{
+		{"i; tls wild foo.com; Prefix x.foo.com/ a; Prefix h/ b", "https://x.foo.com/ -> 200 a; certificate foo.com", "x.foo.com/ -> 308",
+			"https://h/ -> 200 b; " + none, "h/ -> 200 b", "https://y.foo.com/ -> 404; " + none},
+		{"i; tls wild foo.com; Prefix x.foo.com/ a; ssl-redirect: false", "x.foo.com/ -> 200 a"},
+		{"i; tls wild x.foo.com; Prefix x.foo.com/ a; server-alias: y.foo.com", "https://y.foo.com/ -> 200 a; certificate foo.com"},
+		{"i; tls wild; Prefix x.foo.com/ a; Prefix / b", "x.foo.com/ -> 308", "h/ -> 200 b"},
+		{"other/i; Prefix x.foo.com/ a & i; tls wild foo.com; Prefix x.foo.com/b b; Prefix *.foo.com/ b; Prefix / c",
+			"https://x.foo.com/ -> 200 other/a; " + none, "x.foo.com/ -> 200 other/a", "https://y.foo.com/ -> 200 b; certificate foo.com"},
+		{"i; tls wild foo.com; Prefix foo.com/ a & other/i; tls wild h; Prefix x.foo.com/ a", "https://x.foo.com/ -> 200 other/a; " + none},
+	}, ingresstest.Certificate(t, "wild", "foo.com", "*.foo.com"))
 }
 
 func TestClientCertificates(t *testing.T) {

@@ -18,6 +18,7 @@ func referencesOf(t *routing.Table) references {
 		r.addCertificates(l.Certificates...)
 		for _, h := range l.Hosts {
 			r.addCertificates(h.Certificates...)
+			r.addCertificates(h.SpareCertificates...)
 			for _, rule := range h.Rules {
 				r.addRule(rule)
 			}

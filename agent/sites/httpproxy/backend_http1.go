@@ -25,8 +25,10 @@ const (
 	// It also keeps a client that resets its streams from closing backend connections at its own speed.
 	watchAfter = 250 * time.Millisecond
 	// probeAfter is the idle time after which a connection is checked even for an idempotent request.
-	probeAfter       = 20 * time.Millisecond
-	maxInformational = 8 // answers of 1xx before the final answer
+	probeAfter = 20 * time.Millisecond
+	// freshFor is the idle time after which a connection takes only requests that can be repeated. It is shorter than the
+	// idle timeouts of backends, which may close a connection just as a request arrives.
+	freshFor = 500 * time.Millisecond
 )
 
 var errHeadTooLarge = errors.New("the backend's headers are too large")
@@ -61,7 +63,12 @@ var noUpload uploadEnd
 // roundTripHTTP1 sends a request, and replaces a pooled connection that the backend has closed.
 func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) (*http.Response, error) {
 	for c := e.pool.take(b.tlsID); c != nil; c = e.pool.take(b.tlsID) {
-		if (o.body != nil || !o.idempotent() || time.Since(c.idleSince) > probeAfter) && !c.quiet() {
+		idle := time.Since(c.idleSince)
+		if idle > e.config.freshFor && !(o.idempotent() && o.body.inMemory()) {
+			c.close() // the new connection takes its place in the pool
+			break
+		}
+		if (o.body != nil || !o.idempotent() || idle > probeAfter) && !c.quiet() {
 			c.close()
 			continue
 		}
@@ -140,7 +147,7 @@ func (c *backendConn) readHead(o *outbound) (*http.Response, error) {
 	if o.method == http.MethodHead {
 		asked = &http.Request{Method: http.MethodHead}
 	}
-	for range maxInformational {
+	for { // readLimit also bounds the answers of 1xx
 		answer, err := http.ReadResponse(c.reader, asked)
 		if err != nil {
 			return nil, err
@@ -152,7 +159,6 @@ func (c *backendConn) readHead(o *outbound) (*http.Response, error) {
 			return nil, fmt.Errorf("the backend answered with the unexpected status %d", status)
 		}
 	}
-	return nil, errHeadTooLarge
 }
 
 func (c *backendConn) write(p []byte, timeout time.Duration) (int, error) {

@@ -29,6 +29,7 @@ var (
 type requestBody struct {
 	length   int64 // -1 if unknown
 	limit    int64 // zero if unlimited
+	extra    int64 // what is kept beyond maxReplay; it is set before the first attempt
 	mayPause bool  // the client may be silent for any time
 	source   httpserver.Body
 
@@ -53,17 +54,47 @@ func (b *requestBody) err() error {
 	return nil
 }
 
-// complete, broken, replayable and inMemory treat nil as an empty body.
+// complete, broken and replayable treat nil as an empty body.
 func (b *requestBody) complete() bool   { return b.err() == io.EOF }
 func (b *requestBody) broken() bool     { return b.err() != nil && !b.complete() }
-func (b *requestBody) replayable() bool { return b == nil || b.received.Load() <= maxReplay }
-func (b *requestBody) inMemory() bool   { return b.complete() && b.replayable() }
+func (b *requestBody) replayable() bool { return b == nil || b.received.Load() <= maxReplay+b.extra }
+
+// inMemory reports whether the body is complete, and short enough to be copied.
+func (b *requestBody) inMemory() bool {
+	return b == nil || b.complete() && b.received.Load() <= maxReplay
+}
 
 // preload reads the body until it ends or is too large to keep.
 func (b *requestBody) preload() {
 	io.CopyN(io.Discard, &bodyReader{body: b}, maxReplay+1)
 	if b.inMemory() {
 		b.length = int64(len(b.kept))
+	}
+}
+
+// bufferBody reads a body of unknown length, so that the backend gets a Content-Length. A body that exceeds the rule's or
+// the node's room stays chunked. The caller releases the room after the request.
+func (r *request) bufferBody(rule *rule) (release func()) {
+	b, node, namespace := r.out.body, &r.proxy.clients.buffered, &rule.share.buffered
+	reader := &bodyReader{body: b}
+	io.CopyN(io.Discard, reader, maxReplay)
+	for b.err() == nil && reader.offset <= rule.spec.BufferBodyBytes {
+		more := min(reader.offset, rule.spec.BufferBodyBytes+1-reader.offset)
+		if exceedsNamespaceShare(namespace.Add(more), r.proxy.clients.maxBuffered-node.Add(more)) {
+			namespace.Add(-more)
+			node.Add(-more)
+			break
+		}
+		b.extra += more
+		b.kept = append(make([]byte, 0, reader.offset+more), b.kept...)
+		io.CopyN(io.Discard, reader, more)
+	}
+	if b.complete() {
+		b.length = reader.offset
+	}
+	return func() {
+		node.Add(-b.extra)
+		namespace.Add(-b.extra)
 	}
 }
 
@@ -96,7 +127,7 @@ func (b *requestBody) readAt(p []byte, offset int64) (int, error) {
 	if err != nil && err != io.EOF {
 		n = 0
 	}
-	if b.received.Add(int64(n)) <= maxReplay {
+	if b.received.Add(int64(n)) <= maxReplay+b.extra {
 		b.kept = append(b.kept, p[:n]...)
 	} else {
 		b.kept = nil

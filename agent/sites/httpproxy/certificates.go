@@ -48,12 +48,28 @@ func (c *certificates) choose(hello *tls.ClientHelloInfo, l *listener, name stri
 		return fitting != nil
 	}
 	l.findHost(name, false, func(h *host) bool { return try(h.spec.Certificates) })
+	l.findHost(name, true, func(h *host) bool {
+		for i := 0; i < len(h.spec.SpareCertificates) && fitting == nil && name != ""; i++ {
+			if cert := c.byKey.get(h.spec.SpareCertificates[i]); cert != nil && hello.SupportsCertificate(cert) == nil {
+				fitting = cert
+			}
+		}
+		return fitting != nil
+	})
 	try(l.certificates)
-	if first != nil {
+	if fitting != nil || first != nil {
 		return cmp.Or(fitting, first), nil
 	}
 	c.once.Do(func() { c.fallback, c.fallbackErr = selfSigned() })
 	return c.fallback, c.fallbackErr
+}
+
+// certifies reports whether one of the certificates is valid for the name.
+func (c *certificates) certifies(keys []string, name string) bool {
+	return slices.ContainsFunc(keys, func(key string) bool {
+		cert := c.byKey.get(key)
+		return cert != nil && cert.Leaf != nil && cert.Leaf.VerifyHostname(name) == nil
+	})
 }
 
 func selfSigned() (*tls.Certificate, error) {

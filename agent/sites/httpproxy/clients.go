@@ -20,6 +20,7 @@ import (
 
 const (
 	maxConnections = 50_000
+	maxBuffered    = 128 << 20
 	// connectionMemory is the part of Go's memory limit that one connection stands for.
 	connectionMemory = 48 << 10
 	// drainGrace is how long idle connections survive a drain. A request that is already on its way gets an answer.
@@ -73,6 +74,8 @@ type clients struct {
 	server      *httpserver.Server
 	maxRequests int64 // in flight; each needs a backend connection
 	inFlight    atomic.Int64
+	maxBuffered int64 // bytes of bodies, beyond maxReplay of each
+	buffered    atomic.Int64
 	overShare   atomic.Uint64 // connections that assign has refused
 	drained     chan struct{} // gets a value when the last connection ends
 
@@ -93,7 +96,7 @@ func newClients(log *slog.Logger) *clients {
 		c.limit = int(min(maxConnections, files.Cur/4)) // backends need descriptors too
 	}
 	c.limit = int(min(int64(c.limit), debug.SetMemoryLimit(-1)/connectionMemory))
-	c.maxRequests = 2 * int64(c.limit)
+	c.maxRequests, c.maxBuffered = 2*int64(c.limit), min(maxBuffered, debug.SetMemoryLimit(-1)/8)
 	return c
 }
 

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -45,6 +46,39 @@ func TestBodies(t *testing.T) {
 		s.send("POST /", unsized("seven")).want(413)
 		s.send("POST /", strings.NewReader("seven")).want(413)
 	})
+}
+
+func TestBufferedBodiesHaveALength(t *testing.T) {
+	const room = 1 << 20
+	for _, h2 := range []bool{false, true} {
+		s := newSite(t, Config{})
+		s.useClient(h2, &tls.Config{InsecureSkipVerify: true})
+		s.route(&routing.Rule{Backends: to("web"), BufferBodyBytes: room, MaxBodyBytes: 3 * room})
+		pod := s.pods("web", echo(""))[0]
+		post := func(size int, length string) {
+			t.Helper()
+			data := strings.Repeat(rand.Text(), 1+size/16)[:size]
+			s.endpoints("web", refusingAddr(t), pod)
+			equal(t, "the body comes back", s.send("POST /", unsized(data)).want(200, "Got-Content-Length: "+length).body == data, true)
+			eventually(t, "the room is free", func() bool { return s.proxy.clients.buffered.Load() == 0 })
+		}
+		for _, size := range []int{1, maxReplay, maxReplay + 1, room} {
+			post(size, fmt.Sprint(size))
+		}
+		post(2*room, "")
+		s.route(&routing.Rule{Backends: to("web"), BufferBodyBytes: room, MaxBodyBytes: room / 2})
+		s.send("POST /", unsized(strings.Repeat("x", room/2+1))).want(413)
+	}
+}
+
+func TestBodiesStreamWhileTheNodeHasNoRoom(t *testing.T) {
+	s := newSite(t, Config{})
+	s.route(&routing.Rule{Backends: to("web"), BufferBodyBytes: 1 << 20})
+	s.pods("web", echo(""))
+	s.proxy.clients.buffered.Store(maxBuffered)
+	s.send("POST /", unsized("short")).want(200, "Got-Content-Length: 5")
+	data := strings.Repeat("x", 3*maxReplay)
+	equal(t, "the body comes back", s.send("POST /", unsized(data)).want(200, "Got-Content-Length").body == data, true)
 }
 
 // Each message must cross the proxy before the next one is sent, as in gRPC and server-sent events.
@@ -187,6 +221,39 @@ func TestBackendClosesAsAPostIsSent(t *testing.T) {
 	s.send("POST /", nil).want(200)
 }
 
+// The backend is busy when its idle timeout ends, so it closes the connection with the next request unread.
+func TestPostsAvoidTheBackendsIdleTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dials atomic.Int32
+		s := &site{t: t, proxy: must(New(Config{Dial: func(context.Context, string, string) (net.Conn, error) {
+			dials.Add(1)
+			near, far := net.Pipe()
+			go func() {
+				defer far.Close()
+				for idle, reader := time.Now(), bufio.NewReader(far); ; idle = time.Now() {
+					if _, err := http.ReadRequest(reader); err != nil || time.Since(idle) >= time.Second {
+						return
+					}
+					io.WriteString(far, "HTTP/1.1 204 No Content\r\n\r\n")
+				}
+			}()
+			return near, nil
+		}}))}
+		defer s.proxy.Drain(t.Context())
+		s.route(&routing.Rule{Backends: to("web")})
+		s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1"))
+		client, server := net.Pipe()
+		defer client.Close()
+		s.proxy.ServeConn(server, netip.MustParseAddrPort("127.0.0.1:80"))
+		for _, pause := range []time.Duration{0, 100 * time.Millisecond, time.Second, 5 * time.Second} {
+			time.Sleep(pause)
+			io.WriteString(client, "POST / HTTP/1.1\r\nHost: a.test\r\n\r\n")
+			s.read(pause.String(), must(http.ReadResponse(bufio.NewReader(client), nil)), nil).want(204)
+		}
+		equal(t, "connections", dials.Load(), 3)
+	})
+}
+
 func TestDeliveredPostIsNotRepeated(t *testing.T) {
 	for _, linger := range []int{-1, 0} { // a FIN, a reset
 		s := newSite(t, Config{})
@@ -216,6 +283,8 @@ func TestOddAnswers(t *testing.T) {
 	}{
 		{"HTTP/1.0 200 OK\r\n\r\nuntil the end", 200},
 		{"HTTP/1.1 103 Early Hints\r\n\r\n" + ok + "\r\n", 200},
+		{strings.Repeat("HTTP/1.1 102 Processing\r\n\r\n", 100) + ok + "\r\n", 200},
+		{strings.Repeat("HTTP/1.1 102 Processing\r\n\r\n", 3000) + ok + "\r\n", 502},
 		{"HTTP/1.1 304 Not Modified\r\nContent-Length: 5\r\n\r\n", 304},
 		{ok + "Content-Length: 0\r\n\r\nHTTP/1.1 418 Extra\r\n\r\n", 200},
 		{ok + "Content-Length: 9\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 200},
@@ -263,6 +332,20 @@ func TestWebSockets(t *testing.T) {
 	equal(t, "the tunnel's bytes", string(must(io.ReadAll(reader))), "hello early late")
 }
 
+// Docker's exec sends such a request.
+func TestUpgradeWithABody(t *testing.T) {
+	s := newSite(t, Config{})
+	s.pods("web", echoTunnel)
+	s.route(&routing.Rule{Backends: to("web")})
+	conn := s.dial("80")
+	io.WriteString(conn, upgradeRequest+"websocket\r\nContent-Length: 5\r\n\r\nbody ")
+	reader := bufio.NewReader(conn)
+	s.read("upgrade", must(http.ReadResponse(reader, nil)), nil).want(101)
+	io.WriteString(conn, "late")
+	httpserver.CloseWrite(conn)
+	equal(t, "the tunnel's bytes", string(must(io.ReadAll(reader))), "hello body late")
+}
+
 func TestConnectionLimit(t *testing.T) {
 	s := newSite(t, Config{})
 	s.route(always(200)...)
@@ -302,4 +385,34 @@ func TestBackendGetsTheClientsSpelling(t *testing.T) {
 			s.raw("GET "+target+" HTTP/1.1\r\nHost: a.test\r\n\r\n").want(200, "Target: "+target)
 		}
 	})
+}
+
+func TestBackendGetsTheClientsHeaders(t *testing.T) {
+	var sent atomic.Pointer[string]
+	s := newSite(t, Config{Dial: func(_ context.Context, network, address string) (net.Conn, error) {
+		return recordingConn{must(net.Dial(network, address)), &sent}, nil
+	}})
+	s.route(&routing.Rule{Backends: to("web")})
+	s.pods("web", echo(""))
+	for _, c := range [][3]string{
+		{"SOAPAction: a", "SOAPAction: a", "Soapaction"},
+		{"Soapaction: a", "Soapaction: a", "SOAPAction"},
+		{"Pragma: no-cache", "Pragma: no-cache", "Cache-Control"},
+		{"Pragma: no-cache\r\ncache-control: no-cache", "Cache-Control: no-cache", "cache-control"},
+	} {
+		s.raw("GET / HTTP/1.1\r\nHost: a.test\r\n" + c[0] + "\r\n\r\n").want(200)
+		if head := *sent.Load(); !strings.Contains(head, c[1]) || strings.Contains(head, c[2]) {
+			t.Errorf("%q: the backend got %q", c[0], head)
+		}
+	}
+}
+
+type recordingConn struct {
+	net.Conn
+	lastWrite *atomic.Pointer[string]
+}
+
+func (c recordingConn) Write(p []byte) (int, error) {
+	c.lastWrite.Store(new(string(p)))
+	return c.Conn.Write(p)
 }

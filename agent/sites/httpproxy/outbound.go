@@ -21,7 +21,8 @@ type field struct{ name, value string }
 // outbound is a request to a backend. All its strings are valid in their places.
 type outbound struct {
 	method, host, target string
-	header               []field // without Host and the headers of framing
+	header               []field  // without Host and the headers of framing
+	spellings            []string // of names that the client did not write in the canonical form
 	upgrade              string
 	wantsTrailers        bool
 	hops                 int
@@ -62,6 +63,11 @@ func (o *outbound) appendHead(b []byte) []byte {
 	b = append(append(append(append(b, o.method...), ' '), o.target...), " HTTP/1.1\r\n"...)
 	b = appendField(b, "Host", o.host)
 	for _, f := range o.header {
+		for _, spelling := range o.spellings {
+			if strings.EqualFold(spelling, f.name) {
+				f.name = spelling
+			}
+		}
 		b = appendField(b, f.name, f.value)
 	}
 	b = appendField(b, hopsHeader, strconv.Itoa(o.hops+1))

@@ -40,7 +40,7 @@ type Config struct {
 
 	Settings Settings // until the first SetSettings
 
-	ackTimeout time.Duration // tests shorten it
+	ackTimeout, freshFor time.Duration // tests change them
 }
 
 // Settings may change while the proxy runs.
@@ -81,7 +81,7 @@ type settings struct {
 // New returns a proxy with an empty table. Drain releases it.
 func New(config Config) (*Proxy, error) {
 	config.Log = cmp.Or(config.Log, slog.Default())
-	config.ackTimeout = cmp.Or(config.ackTimeout, ackTimeout)
+	config.ackTimeout, config.freshFor = cmp.Or(config.ackTimeout, ackTimeout), cmp.Or(config.freshFor, freshFor)
 	if config.Dial == nil {
 		config.Dial = new(net.Dialer).DialContext
 	}

@@ -97,12 +97,16 @@ func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Write
 // parse checks the method, host and target, and prepares the request to the backend.
 func (r *request) parse() bool {
 	in, out := r.in, &r.out
-	if in.ProtoMajor == 1 && in.ProtoMinor > 0 && out.body == nil && httpguts.HeaderValuesContainsToken(in.Header["Connection"], "upgrade") {
+	shortBody := in.ContentLength >= 0 && in.ContentLength <= maxReplay // it is sent whole, before a tunnel can begin
+	if in.ProtoMajor == 1 && in.ProtoMinor > 0 && shortBody && httpguts.HeaderValuesContainsToken(in.Header["Connection"], "upgrade") {
 		// A tunnel that carries HTTP would take requests past the rules.
 		protocol := first(in.Header, "Upgrade")
 		if lower := strings.ToLower(protocol); !strings.Contains(lower, "h2") && !strings.Contains(lower, "http/") && !strings.Contains(lower, "tls/") {
 			out.upgrade = protocol
 		}
+	}
+	if w, ok := r.w.(httpserver.Speller); ok {
+		out.spellings = w.Spellings()
 	}
 	out.wantsTrailers = httpguts.HeaderValuesContainsToken(in.Header["Te"], "trailers")
 	if text := first(in.Header, hopsHeader); text != "" {
@@ -203,7 +207,7 @@ func (r *request) serveRule(rule *rule) {
 		r.writeText(http.StatusLoopDetected, "A backend of the route leads back to the route.\n")
 	case !admits(spec, r.origin.addr):
 		r.refuse(http.StatusForbidden, "This address may not use the site.")
-	case spec.RedirectToHTTPS && r.origin.scheme != "https":
+	case r.origin.scheme != "https" && r.needsHTTPS(spec):
 		redirect(r, &routing.Redirect{Status: http.StatusPermanentRedirect, Scheme: "https"})
 	case answerPreflight(r, spec.Filters.CORS):
 	case spec.MaxBodyBytes > 0 && r.in.ContentLength > spec.MaxBodyBytes:
@@ -217,12 +221,19 @@ func (r *request) serveRule(rule *rule) {
 	}
 }
 
+func (r *request) needsHTTPS(spec *routing.Rule) bool {
+	return spec.RedirectToHTTPS || spec.RedirectIfCertified && r.proxy.certificates.certifies(r.route.host.spec.SpareCertificates, r.host)
+}
+
 func (r *request) forward(ctx context.Context, rule *rule) {
 	b, pinned := findSession(r, rule)
 	if b == nil {
 		if b = rule.pickBackend(); b == nil {
 			r.fail(errInvalidBackend)
 			return
+		}
+		if b.spec.Canary && r.proxy.endpoints.services.get(b.spec.Endpoints) == nil {
+			b = rule.backends[0]
 		}
 	}
 	r.backend, r.filters[1] = b, b.filters
@@ -232,10 +243,13 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 	if body := r.out.body; body != nil && !body.complete() {
 		body.mayPause = b.spec.HTTP2 && r.isGRPC()
 		if body.length >= 0 && body.length <= maxReplay {
-			if body.preload(); body.broken() {
-				r.fail(body.err())
-				return
-			}
+			body.preload()
+		} else if body.length < 0 && rule.spec.BufferBodyBytes > 0 && !b.spec.HTTP2 {
+			defer r.bufferBody(rule)()
+		}
+		if body.broken() {
+			r.fail(body.err())
+			return
 		}
 	}
 	if r.out.body.complete() {

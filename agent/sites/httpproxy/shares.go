@@ -18,7 +18,7 @@ const (
 
 // share counts what the sites of one namespace hold, so that they leave room for the sites of other namespaces.
 type share struct {
-	requests, mirrors, compressors, idle atomic.Int64
+	requests, mirrors, compressors, idle, buffered atomic.Int64
 	// A namespace does each kind of slow work on one processor at most.
 	hashing, matching, signing turn
 }

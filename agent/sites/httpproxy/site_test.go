@@ -66,7 +66,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, config Config) *site {
-	config.Log = slog.New(slog.DiscardHandler)
+	config.Log, config.freshFor = slog.New(slog.DiscardHandler), patience
 	s := &site{t: t, proxy: must(New(config)), addrs: map[string]string{}}
 	for _, port := range []string{"80", "443"} {
 		l := must(net.Listen("tcp", "127.0.0.1:0"))

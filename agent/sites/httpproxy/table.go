@@ -44,6 +44,7 @@ type host struct {
 type route struct {
 	rule  *rule
 	stats *routeStats
+	host  *host
 	exact bool // the host's name has no wildcard
 }
 
@@ -94,7 +95,8 @@ type hostCompiler struct {
 func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
 	for _, h := range old {
 		if h.spec.SingleLabel == spec.SingleLabel && h.spec.Final == spec.Final &&
-			slices.Equal(h.spec.Certificates, spec.Certificates) && slices.Equal(h.spec.Rules, spec.Rules) {
+			slices.Equal(h.spec.Certificates, spec.Certificates) && slices.Equal(h.spec.Rules, spec.Rules) &&
+			slices.Equal(h.spec.SpareCertificates, spec.SpareCertificates) {
 			return h
 		}
 	}
@@ -115,7 +117,7 @@ func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
 		if c.stats[labels] == nil {
 			c.stats[labels] = &routeStats{labels: labels}
 		}
-		h.routes = append(h.routes, route{c.rules[rs], c.stats[labels], h.key != "" && h.key[0] != '.'})
+		h.routes = append(h.routes, route{c.rules[rs], c.stats[labels], h, h.key != "" && h.key[0] != '.'})
 	}
 	return h
 }

@@ -36,7 +36,7 @@ var (
 	// harmless have such a word, and ignoring them lets nobody in.
 	harmless = []string{"auth-cache-", "auth-keepalive", "auth-always-set-cookie", "auth-tls-error-page", "limit-", "modsecurity-transaction-id"}
 	// needless tune buffers and pools that Holt does not have.
-	needless = []string{"proxy-buffering", "proxy-request-buffering", "proxy-buffer-size", "proxy-buffers-number", "proxy-busy-buffers-size",
+	needless = []string{"proxy-buffering", "proxy-buffer-size", "proxy-buffers-number", "proxy-busy-buffers-size",
 		"proxy-max-temp-file-size", "client-body-buffer-size", "proxy-http-version", "service-upstream", "affinity-mode",
 		"session-cookie-change-on-failure", "proxy-ssl-server-name"}
 )

@@ -29,7 +29,9 @@ func readCanary(a *annotations) *canary {
 // split returns the rules that replace main: by header, then by cookie, then by weight. All keep main's settings.
 func (c *canary) split(main *routing.Rule, to routing.EndpointsKey) []*routing.Rule {
 	stable, trial := main.Backends[0], main.Backends[0]
-	trial.Endpoints = to
+	trial.Endpoints, trial.Canary = to, true
+	standby := stable
+	standby.Weight = 0
 	var rules []*routing.Rule
 	add := func(headers, cookies []routing.ValueMatch, backends ...routing.Backend) {
 		rule := *main
@@ -40,15 +42,15 @@ func (c *canary) split(main *routing.Rule, to routing.EndpointsKey) []*routing.R
 	switch {
 	case c.header == "":
 	case c.value != "":
-		add(is(c.header, c.value), nil, trial)
+		add(is(c.header, c.value), nil, standby, trial)
 	case c.pattern != "":
-		add([]routing.ValueMatch{{Name: c.header, Value: c.pattern, Regex: true}}, nil, trial)
+		add([]routing.ValueMatch{{Name: c.header, Value: c.pattern, Regex: true}}, nil, standby, trial)
 	default:
-		add(is(c.header, "always"), nil, trial)
+		add(is(c.header, "always"), nil, standby, trial)
 		add(is(c.header, "never"), nil, stable)
 	}
 	if c.cookie != "" {
-		add(nil, is(c.cookie, "always"), trial)
+		add(nil, is(c.cookie, "always"), standby, trial)
 		add(nil, is(c.cookie, "never"), stable)
 	}
 	stable.Weight, trial.Weight = int32(c.total-c.weight), int32(c.weight)

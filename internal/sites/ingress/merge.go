@@ -30,6 +30,7 @@ func (m *mergedHost) problem(s *site, reason, format string, args ...any) {
 func mergeHost(name string, sites []*site) *mergedHost {
 	m := &mergedHost{sites: sites}
 	host := routing.Host{Name: name, SingleLabel: name != "" && !isExact(name), Certificates: m.certificates(name)}
+	host.SpareCertificates = m.spareCertificates(name, host.Certificates)
 	var guard *site // the first site that asks clients for certificates
 	tls := false
 	for _, s := range sites {
@@ -54,6 +55,9 @@ func mergeHost(name string, sites []*site) *mergedHost {
 		}
 		if (tls || p.site.passthrough) && p.site.redirectTLS {
 			rule = redirected(rule)
+		} else if host.SpareCertificates != nil && p.site.redirectTLS && !isChallenge(rule) {
+			rule = new(*rule)
+			rule.RedirectIfCertified = true
 		}
 		if c, ok := canaries[p.key()]; ok && len(rule.Backends) > 0 && len(c.rule.Backends) > 0 {
 			host.Rules = append(host.Rules, c.site.canary.split(rule, c.rule.Backends[0].Endpoints)...)

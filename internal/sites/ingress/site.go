@@ -98,11 +98,15 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 	text := "/" + strings.TrimPrefix(p.Path, "/")
 	// As in ingress-nginx, a target that equals the path rewrites nothing.
 	rewrites := s.rewrite != "" && s.rewrite != text
+	regex, challenge := s.regex || rewrites, challengePath.MatchString(text)
+	if challenge { // the solver expects the CA's own path
+		regex, rewrites = false, false
+	}
 	m := routing.Match{PathType: routing.PathStringPrefix, Path: text}
 	switch kind := ptr.Deref(p.PathType, ""); {
 	case kind == networkingv1.PathTypeExact:
 		m.PathType = routing.PathExact
-	case s.regex || rewrites:
+	case regex:
 		m = routing.Match{PathType: routing.PathRegex, Path: "(?i)^(?:" + text + ")"}
 		if _, err := regexp.Compile(m.Path); err != nil {
 			// Without a rule, the requests would reach a shorter path that may be less protected.
@@ -115,6 +119,9 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 		m = routing.Match{PathType: routing.PathPrefix, Path: text}
 	}
 	rule := s.rule(m, p.Backend)
+	if challenge { // as no-auth-locations and no-tls-redirect-locations of ingress-nginx
+		rule.BasicAuth, rule.ExternalAuth, rule.RedirectToHTTPS = nil, nil, false
+	}
 	if rewrites {
 		rule.Filters.RewritePath = &routing.PathRewrite{Type: routing.ReplaceTemplate, Value: s.rewrite}
 	}
@@ -155,6 +162,7 @@ func redirected(rule *routing.Rule) *routing.Rule {
 	return &next
 }
 
-func isChallenge(rule *routing.Rule) bool {
-	return strings.HasPrefix(rule.Match.Path, "/.well-known/acme-challenge/")
-}
+// challengePath matches the folder of ACME's challenges, and the path of one token.
+var challengePath = regexp.MustCompile(`^/\.well-known/acme-challenge(/[-\w]*)?$`)
+
+func isChallenge(rule *routing.Rule) bool { return challengePath.MatchString(rule.Match.Path) }

@@ -11,8 +11,10 @@ const maxCertificates = 64
 
 // tlsEntries holds the Secrets' names under spec.tls. Each list ends one name beyond the limit.
 type tlsEntries struct {
-	byHost   map[string][]string
-	hostless []string
+	byHost    map[string][]string
+	hostless  []string
+	all       []string
+	everyHost bool // an entry has no hosts
 }
 
 func indexTLS(in *networkingv1.Ingress) tlsEntries {
@@ -25,8 +27,8 @@ func indexTLS(in *networkingv1.Ingress) tlsEntries {
 			}
 			return append(names, entry.SecretName)
 		}
-		if len(entry.Hosts) == 0 {
-			t.hostless = add(t.hostless)
+		if t.all = add(t.all); len(entry.Hosts) == 0 {
+			t.hostless, t.everyHost = add(t.hostless), true
 		}
 		for _, host := range entry.Hosts {
 			t.byHost[host] = add(t.byHost[host])
@@ -38,11 +40,11 @@ func indexTLS(in *networkingv1.Ingress) tlsEntries {
 	return t
 }
 
-// lists reports whether an entry names the host or its wildcard.
+// lists reports whether an entry names the host or its wildcard, or stands for every named host.
 func (t tlsEntries) lists(host string) bool {
 	_, exact := t.byHost[host]
 	_, wildcard := t.byHost[wildcardOf(host)]
-	return exact || wildcard
+	return exact || wildcard || t.everyHost && host != ""
 }
 
 // certificates returns the keys of a host's Secrets. An entry without hosts serves all hosts of its Ingress.
@@ -60,6 +62,23 @@ func (m *mergedHost) certificates(host string) []string {
 				break
 			}
 			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// spareCertificates returns the other Secrets of the Ingresses that route a host without listing it under spec.tls.
+func (m *mergedHost) spareCertificates(host string, listed []string) []string {
+	var keys []string
+	for _, s := range m.sites {
+		if _, routed := s.paths[host]; !routed || host == "" || s.tls.byHost[host] != nil {
+			continue
+		}
+		for _, name := range s.tls.all {
+			key := s.ingress.Namespace + "/" + name
+			if len(listed)+len(keys) < maxCertificates && !slices.Contains(listed, key) && !slices.Contains(keys, key) {
+				keys = append(keys, key)
+			}
 		}
 	}
 	return keys

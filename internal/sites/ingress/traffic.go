@@ -12,6 +12,9 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
+// Bodies are buffered in memory. usualBuffer is the largest body that ingress-nginx accepts by default.
+const usualBuffer, maxBuffer = 1 << 20, 16 << 20
+
 // readTraffic reads the annotations that change requests and answers.
 func (s *site) readTraffic() {
 	a, rule := &s.notes, &s.template
@@ -19,6 +22,9 @@ func (s *site) readTraffic() {
 	s.rewrite, s.appRoot = readPath(a, "rewrite-target"), readPath(a, "app-root")
 	rule.RedirectToHTTPS = a.boolean("force-ssl-redirect", false)
 	rule.MaxBodyBytes = a.size("proxy-body-size")
+	if a.text("proxy-request-buffering") != "off" {
+		rule.BufferBodyBytes = min(max(rule.MaxBodyBytes, usualBuffer), maxBuffer)
+	}
 	rule.Timeouts = routing.Timeouts{Connect: a.seconds("proxy-connect-timeout", 0),
 		Read: a.seconds("proxy-read-timeout", 0), Send: a.seconds("proxy-send-timeout", 0)}
 	rule.NoAccessLog, rule.Compress = !a.boolean("enable-access-log", true), a.boolean("holt.dev/compress", false)

@@ -11,6 +11,7 @@ type Backend struct {
 	Endpoints EndpointsKey
 	Weight    int32 // in Rule.Backends, a backend of weight zero gets no requests
 	Invalid   bool  // its part of the requests gets 500
+	Canary    bool  // while it has no endpoints, the rule's first backend gets its requests
 	HTTP2     bool  // for gRPC and h2c; with TLS it is h2
 	TLS       *BackendTLS
 	Filters   Filters // applied after the rule's filters

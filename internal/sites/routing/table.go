@@ -56,6 +56,8 @@ type Host struct {
 	SingleLabel  bool     // the wildcard stands for exactly one label, as in an Ingress
 	Final        bool     // less specific names are not tried, as in an Ingress
 	Certificates []string // keys; chosen like a listener's
+	// SpareCertificates are sent only if they fit the client, and only for the host that serves its requests.
+	SpareCertificates []string
 	// Rules are tried in their order, so the translator sorts them by precedence. A TLS listener uses only Source and
 	// Backends of the first rule. The proxy compiles a pointer once, however many hosts and successive tables hold it.
 	Rules []*Rule
@@ -76,8 +78,12 @@ type Rule struct {
 
 	AllowSources    []netip.Prefix // if not empty, other clients get 403
 	DenySources     []netip.Prefix
-	RedirectToHTTPS bool  // a request without TLS gets 308 to port 443
-	MaxBodyBytes    int64 // a larger body gets 413
+	RedirectToHTTPS bool // a request without TLS gets 308 to port 443
+	// RedirectIfCertified does the same if one of the host's SpareCertificates is valid for the request's host.
+	RedirectIfCertified bool
+	MaxBodyBytes        int64 // a larger body gets 413
+	// BufferBodyBytes is the size up to which a body of unknown length is read first, and reaches HTTP/1.1 with a length.
+	BufferBodyBytes int64
 	BasicAuth       *BasicAuth
 	ExternalAuth    *ExternalAuth
 	Timeouts        Timeouts

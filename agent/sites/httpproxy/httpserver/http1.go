@@ -20,6 +20,9 @@ import (
 // watchAfter is how long a request runs before a goroutine watches for the client's leaving. Most requests end sooner.
 const watchAfter = 250 * time.Millisecond
 
+// maxSpellings bounds the work for each header that is sent on.
+const maxSpellings = 32
+
 var errHeadTooLarge = errors.New("the request's headers are too large")
 
 type http1Conn struct {
@@ -32,6 +35,8 @@ type http1Conn struct {
 	head    []byte // what the parser got while inHead was set
 	headDue time.Time
 	headErr error
+
+	spellings []string // of the current request
 
 	watchTimer *time.Timer
 	watcher    sync.WaitGroup
@@ -156,7 +161,27 @@ func (c *http1Conn) readRequest() (*http.Request, int) {
 	case err != nil || !unambiguous(head, r):
 		return nil, http.StatusBadRequest
 	}
+	c.restoreHeaders(head, r.Header)
 	return r, 0
+}
+
+// restoreHeaders undoes what net/http does to headers. It respells names, and adds Cache-Control to "Pragma: no-cache".
+func (c *http1Conn) restoreHeaders(head []byte, h http.Header) {
+	c.spellings = nil
+	addedCacheControl := h["Pragma"] != nil
+	for line := range bytes.Lines(head[bytes.IndexByte(head, '\n')+1:]) {
+		name := line[:max(0, bytes.IndexByte(line, ':'))]
+		addedCacheControl = addedCacheControl && !bytes.EqualFold(name, []byte("Cache-Control"))
+		for i := 1; i < len(name); i++ {
+			if name[i]-'A' <= 'Z'-'A' && name[i-1] != '-' && len(c.spellings) < maxSpellings {
+				c.spellings = append(c.spellings, string(name))
+				break
+			}
+		}
+	}
+	if addedCacheControl {
+		delete(h, "Cache-Control")
+	}
 }
 
 // unambiguous refuses what net/http repairs, because a load balancer in front may have repaired it differently: bare line

@@ -103,6 +103,8 @@ func (w *http1Writer) End(trailer http.Header) {
 	w.ended = w.Flush() == nil && (!w.hasBody || w.remaining <= 0)
 }
 
+func (w *http1Writer) Spellings() []string { return w.conn.spellings }
+
 func (w *http1Writer) Upgrade(protocol string, header http.Header) (net.Conn, io.Reader, error) {
 	w.conn.stopWatching()
 	w.line("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ", protocol)

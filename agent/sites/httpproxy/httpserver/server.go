@@ -58,6 +58,12 @@ type Upgrader interface {
 	Upgrade(protocol string, header http.Header) (net.Conn, io.Reader, error)
 }
 
+// Speller is implemented by the Writer of HTTP/1.1.
+type Speller interface {
+	// Spellings returns the request's header names that have a capital inside a word, such as SOAPAction.
+	Spellings() []string
+}
+
 // Server holds what connections share.
 type Server struct {
 	log                  *slog.Logger
