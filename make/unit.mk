@@ -52,6 +52,14 @@ lint-shim:
 lint-scripts:
 	shellcheck --external-sources --source-path=SCRIPTDIR $(SCRIPTS)
 
+# The packages are only unpacked, because their installation would start a server.
+bin/nginx:
+	dir=$$(mktemp -d); trap 'rm -r $$dir' EXIT; chmod 777 $$dir; \
+	download() { (cd $$dir && apt-get download -qq nginx libnginx-mod-http-headers-more-filter); }; \
+	download || { apt-get update -qq; download; }; \
+	for package in $$dir/*.deb; do dpkg-deb --extract $$package $$dir/root; done; \
+	mkdir -p bin; mv $$dir/root $@
+
 # The tests that call testkit.WithoutRace, as a pattern for -run and their packages.
 WITHOUT_RACE = $$(grep -rlF --include='*_test.go' 'testkit.WithoutRace(' . | xargs awk ' \
 	/^func / { name = $$2; sub(/\(.*/, "", name) } \
@@ -62,7 +70,7 @@ WITHOUT_RACE = $$(grep -rlF --include='*_test.go' 'testkit.WithoutRace(' . | xar
 # By default, a program with the detector sleeps for a second before it exits.
 unit: export HOLT_TEST_ROOT := 1
 unit: export HOLT_SHIM := $(CURDIR)/$(SHIM)
-unit: shim test-packages ## the tests of all packages, under the race detector; needs root
+unit: shim test-packages bin/nginx ## the tests of all packages, under the race detector; needs root
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags seccomp -timeout 15m $(UNITS)
 	$(GO_TEST) -run $(WITHOUT_RACE)
 	$(GO_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image

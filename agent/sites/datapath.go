@@ -45,19 +45,16 @@ func stateOf(in *input, table *routing.Table, refs references) siteprocess.State
 		Settings: httpproxy.Settings{ProxyProtocolFrom: in.settings.ProxyProtocol, TrustedProxies: in.settings.TrustedProxies,
 			AccessLogFormat: in.settings.AccessLog, Compress: in.settings.Compress},
 	}
-	secretOf := func(key string) *corev1.Secret {
-		namespace, name, _ := strings.Cut(key, "/")
-		return in.secret(namespace, name)
-	}
 	for key := range refs.certificates {
-		if secret := secretOf(key); secret != nil {
+		namespace, name, _ := strings.Cut(key, "/")
+		if secret := in.secret(namespace, name); secret != nil {
 			files := secret.Data
 			s.Certificates[key] = siteprocess.KeyPair{Certificate: files[corev1.TLSCertKey], Key: files[corev1.TLSPrivateKeyKey]}
 		}
 	}
 	for key := range refs.users {
-		if secret := secretOf(key); secret != nil {
-			s.Users[key] = secret.Data[ingress.UsersKey]
+		if _, file := ingress.Users(key, in.secret); file != nil {
+			s.Users[key] = file
 		}
 	}
 	if secret := in.secret(metav1.NamespaceSystem, acmechallenge.SecretName); secret != nil {

@@ -212,6 +212,8 @@ func (f *fixture) send(replace bool, objects ...metav1.Object) {
 			resource = ingress.Resource
 		case *corev1.ConfigMap:
 			resource = "configmaps"
+		case *corev1.Service:
+			resource = "services"
 		}
 		o.SetCreationTimestamp(metav1.Unix(int64(i+1), 0))
 		raw, _ := json.Marshal(o)

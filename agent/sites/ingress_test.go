@@ -10,6 +10,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 )
 
@@ -86,12 +87,14 @@ func TestSeveralIngresses(t *testing.T) {
 func TestAnnotations(t *testing.T) {
 	const site, canary = "i; Prefix h/ a; ", "i; Prefix h/ a & j; Prefix h/ b; canary: true; "
 	users := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "users"},
-		Data: map[string][]byte{"auth": []byte("user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n")}}
+		Data: map[string][]byte{"auth": []byte("user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n"), "ann": []byte("{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=")}}
 	runCases(t, []ingressCase{
 		{"i; ImplementationSpecific h/app(/|$)(.*) a; rewrite-target: /$2", "h/app/new?q -> 200 a /new?q", "h/APP -> 200 a /", "h/apple -> 404"},
 		{site + "rewrite-target: /", "h/x -> 200 a /x"},
 		{"i; Exact h/x a; rewrite-target: /y", "h/x -> 200 a /y"},
-		{site + "ImplementationSpecific h/admin(?!x) b; use-regex: true", "h/admin -> 503", "h/x -> 200 a"},
+		{site + "ImplementationSpecific h/admin(?=x) b; use-regex: true", "h/admin -> 503", "h/x -> 200 a"},
+		{site + "ImplementationSpecific h/admin/?(?!x) b; use-regex: true", "h/ADMIN -> 503", "h/x -> 200 a"},
+		{site + "ImplementationSpecific h/admin(/(?!x))? b; use-regex: true", "h/admin -> 503", "h/x -> 200 a"},
 		{site + "app-root: /app", "h/ -> 302; Location: /app", "h/app -> 200 a"},
 		{site + "tls one h; ssl-redirect: false", "h/ -> 200 a"},
 		{site + "force-ssl-redirect: true", "h/ -> 308", "https://h/ -> 200 a"},
@@ -112,19 +115,46 @@ func TestAnnotations(t *testing.T) {
 			"h/ Cookie:try=always -> 200 b", "h/ Try:never Cookie:try=always -> 200 a"},
 		{canary + "canary-weight: 100", "h/ -> 200 b"},
 		{site + "class holt & j; Prefix h/ gone; canary: true; canary-weight: 100; canary-by-header: Try", "h/ -> 200 a", "h/ Try:always -> 200 a"},
-		{site + "limit-rps: 5", "h/ -> 200 a"},
+		{site + "upstream-vhost: $service_name.${namespace}.svc:$service_port", "h/ -> Got-Host: a.default.svc:80"},
 
 		{site + "whitelist-source-range: 10.0.0.0/8, 127.0.0.1", "h/ -> 200 a"},
 		{site + "whitelist-source-range: 10.0.0.0/8; default b", "h/ X-Forwarded-For:10.0.0.1 -> 403", "g/ -> 403"},
 		{site + "denylist-source-range: 127.0.0.0/8", "h/ -> 403"},
 		{site + "auth-type: basic; auth-secret: users", "h/ -> 401", "h/ Authorization:Basic+dXNlcjpwYXNzd29yZA== -> 200 a"},
 		{site + "auth-type: basic; auth-secret: missing", "h/ -> 503"},
+		{site + "auth-type: basic; auth-secret: users; auth-secret-type: auth-map", "h/ Authorization:Basic+YW5uOnBhc3N3b3Jk -> 200 a",
+			"h/ Authorization:Basic+dXNlcjpwYXNzd29yZA== -> 401"},
+		{site + "auth-url: http://b.default/check; enable-global-auth: true; auth-signin: /in?a=1; auth-signin-redirect-param: to",
+			"h/ -> 302; Location: /in?a=1&to=http%3A%2F%2Fh%2F", "h/ Cookie:session=1 -> 200 a"},
 		{site + "auth-url: http://b.default.svc.cluster.local/check", "h/ -> 401", "h/ Cookie:session=1 -> 200 a"},
 		{site + "auth-url: http://198.51.100.1.test/check; auth-signin: https://g/in", "h/ -> 302", "h/ Cookie:session=1 -> 200 a"},
 		{site + "auth-url: http://10.42.0.4.test:8080/", "h/ -> 500"},
 		{"open; Prefix h/ b & i; Prefix h/admin a; configuration-snippet: deny all", "h/admin -> 503", "h/ -> 200 b"},
 		{"i; Prefix h/ secure; ssl-passthrough: true; whitelist-source-range: 10.0.0.0/8", "https://h/ -> 503"},
 	}, users)
+}
+
+func TestAuthServiceOfAnotherNamespace(t *testing.T) {
+	f, site := newFixture(t), ingresstest.New("i", "Prefix h/ a", "auth-url: http://a.other.svc.cluster.local/check")
+	f.apply(site)
+	f.expect("h/ Cookie:session=1 -> 503")
+	for _, c := range [][2]string{{"default", "200 a"}, {"", "503"}, {"*", "200 a"}, {"shop", "503"}, {"shop, default", "200 a"}} {
+		f.send(false, &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "other", Name: "a",
+			Annotations: map[string]string{ingress.AllowAuthAnnotation: c[0]}}})
+		f.expect("h/ Cookie:session=1 -> "+c[1], "h/ -> !200")
+	}
+	f.expect("h/ -> 401")
+}
+
+func TestServerSnippetsStayInTheirNamespace(t *testing.T) {
+	const shared, denies = "other/i; Prefix h/ a; holt.dev/share-hosts: *", "; server-snippet: if ($arg_x) { return 403;}"
+	runCases(t, []ingressCase{
+		{shared + " & i; Prefix h/b b" + denies + " & j; Prefix h/c c", "h/?x=1 -> 200 other/a", "h/b?x=1 -> 403", "h/c?x=1 -> 403", "h/c -> 200 c"},
+		{"other/i; Prefix h/ a & i; Prefix h/b b; server-snippet: location / { deny all;}", "h/ -> 200 other/a"},
+		{"i; default a; server-snippet: location /admin { deny all;}", "h/admin -> 403", "h/ -> 200 a"},
+		{"i; Prefix h/ a; server-snippet: if ($arg_y) { return 410;} & j; Prefix h/b b" + denies, "h/b?x=1 -> 403", "h/b?y=1 -> 410"},
+		{"i; Prefix h/ secure; ssl-passthrough: true" + denies, "https://h/ -> 503"},
+	})
 }
 
 func TestChallengesNeedNoLogin(t *testing.T) {

@@ -32,7 +32,12 @@ func ingressSource() source {
 	var translator ingress.Translator
 	return func(in *input, t *routing.Table) {
 		all := feed.List[networkingv1.Ingress](in.objects, ingress.Resource)
-		r := translator.Translate(all, func(namespace, name string) string { return ingress.CAsOf(in.secret(namespace, name)) }, in.claims...)
+		r := translator.Translate(all, ingress.Lookup{
+			CAs: func(namespace, name string) string { return ingress.CAsOf(in.secret(namespace, name)) },
+			Service: func(namespace, name string) *corev1.Service {
+				return feed.Get[corev1.Service](in.objects, "services", namespace, name)
+			},
+		}, in.claims...)
 		if len(all) == 0 {
 			return
 		}

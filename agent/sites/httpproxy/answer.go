@@ -22,12 +22,15 @@ import (
 // sideTimeout bounds the requests for authentication, error pages and mirrors.
 const sideTimeout = 30 * time.Second
 
-// decorate applies the rule to the headers of any answer.
+// decorate applies the rule to the headers of any answer, whose status is r.status.
 func (r *request) decorate(h http.Header) {
 	for _, f := range r.filters {
 		if f != nil {
 			f.applyToAnswer(r, h)
 		}
+	}
+	if r.snippets != nil {
+		editAnswer(r, h)
 	}
 	if r.session != "" {
 		sendSession(r, h)
@@ -51,13 +54,13 @@ func (r *request) Write(p []byte) (int, error) {
 // writeText sends an answer of the proxy itself.
 func (r *request) writeText(status int, text string) {
 	h := r.ownHeader()
+	r.status = status
 	r.decorate(h)
 	if text != "" {
 		h.Set("Content-Type", "text/plain; charset=utf-8")
 		h.Set("X-Content-Type-Options", "nosniff")
 	}
 	h.Set("Content-Length", strconv.Itoa(len(text)))
-	r.status = status
 	r.w.WriteHead(status, h)
 	r.Write([]byte(text))
 	r.w.End(nil)
@@ -125,7 +128,7 @@ func (r *request) serveErrorPage(status int) bool {
 	return true
 }
 
-// takeHeaders turns a backend's headers into those for the client.
+// takeHeaders turns a backend's headers into those for the client, and sets r.status.
 func (r *request) takeHeaders(answer *http.Response) http.Header {
 	h := answer.Header
 	removeConnectionOptions(h)
@@ -133,6 +136,9 @@ func (r *request) takeHeaders(answer *http.Response) http.Header {
 		if hopByHop(name) {
 			delete(h, name)
 		}
+	}
+	if r.status = answer.StatusCode; r.snippets != nil {
+		rewriteAnswer(r, h)
 	}
 	for name, values := range r.header {
 		h[name] = slices.Concat(values, h[name])
@@ -158,7 +164,6 @@ func (r *request) relay(answer *http.Response) {
 			out = compressor
 		}
 	}
-	r.status = answer.StatusCode
 	r.w.WriteHead(r.status, h)
 	if !httpserver.HasBody(r.in.Method, r.status) {
 		r.w.End(nil)
@@ -204,7 +209,6 @@ func (r *request) switchProtocols(answer *http.Response) {
 	if backend.unwatch != nil {
 		backend.unwatch() // the request's timeout does not hold for the tunnel
 	}
-	r.status = answer.StatusCode
 	client, fromClient, err := r.w.(httpserver.Upgrader).Upgrade(protocol, r.takeHeaders(answer))
 	if err == nil {
 		fromBackend := io.MultiReader(io.LimitReader(backend.reader, int64(backend.reader.Buffered())), backend.conn)

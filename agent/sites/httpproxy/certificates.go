@@ -28,7 +28,7 @@ const fallbackName = "Holt has no certificate for this host yet"
 
 type certificates struct {
 	byKey registry[string, *tls.Certificate]
-	pools weakCache[x509.CertPool] // by their PEM
+	pools weakCache[string, x509.CertPool] // by their PEM
 
 	once        sync.Once
 	fallback    *tls.Certificate

@@ -65,6 +65,10 @@ type usage struct {
 	requests atomic.Int64
 }
 
+func clientOf(addr netip.Addr) netip.Prefix {
+	return netip.PrefixFrom(addr, min(addr.BitLen(), 64)).Masked()
+}
+
 // exceedsShare reports whether a client holds more than a quarter of what is free. So a lone client, which may be a NAT,
 // gets a fifth of a limit. A new client always gets a free place.
 func exceedsShare[N int | int64](held, free N) bool { return held > free/4 }
@@ -114,7 +118,7 @@ func (c *clients) add(conn *clientConn) bool {
 
 // assign counts a connection for its peer, and reports whether the peer may have it.
 func (c *clients) assign(conn *clientConn) bool {
-	client := netip.PrefixFrom(conn.peer, min(conn.peer.BitLen(), 64)).Masked()
+	client := clientOf(conn.peer)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	u := c.usage[client]

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
+	"encoding/binary"
 	"encoding/hex"
 	"math/rand/v2"
 	"net"
@@ -49,6 +50,7 @@ type endpoint struct {
 	address string
 	addr    netip.AddrPort // invalid for an external name
 	id      string         // for sticky sessions
+	seed    uint64         // for hashing; all nodes have the same
 	listed  context.Context
 	unlist  context.CancelFunc
 	retryAt atomic.Int64 // in Unix nanoseconds; zero while the endpoint is reachable
@@ -60,7 +62,7 @@ type endpoint struct {
 
 func (s *endpoints) newEndpoint(address string, addr netip.AddrPort, key routing.EndpointsKey) *endpoint {
 	id := sha256.Sum256([]byte(key.Namespace + "/" + key.Service + "/" + address))
-	e := &endpoint{config: s.config, address: address, addr: addr, id: hex.EncodeToString(id[:12])}
+	e := &endpoint{config: s.config, address: address, addr: addr, id: hex.EncodeToString(id[:12]), seed: binary.BigEndian.Uint64(id[:])}
 	e.pool.share = s.shares.of(key.Namespace)
 	e.listed, e.unlist = context.WithCancel(context.Background())
 	return e
@@ -201,6 +203,31 @@ func (s *endpoints) byID(b *routing.Backend, id string) *endpoint {
 		}
 	}
 	return nil
+}
+
+// byHash returns the usable endpoint of a key, or nil. This is rendezvous hashing: a change of the endpoints moves only the
+// keys of the endpoints that come or go.
+func (s *endpoints) byHash(b *routing.Backend, key string) *endpoint {
+	service := s.services.get(b.Endpoints)
+	if service == nil {
+		return nil
+	}
+	sum := sha256.Sum256([]byte(key))
+	var best, reachable *endpoint
+	var bestScore, reachableScore uint64
+	for _, e := range service.endpoints {
+		score := rand.NewPCG(e.seed, binary.BigEndian.Uint64(sum[:])).Uint64()
+		if score >= bestScore {
+			best, bestScore = e, score
+		}
+		if score >= reachableScore && e.retryAt.Load() == 0 {
+			reachable, reachableScore = e, score
+		}
+	}
+	if best.worthTrying() {
+		return best
+	}
+	return reachable
 }
 
 func (e *endpoint) avoid() { e.retryAt.Store(time.Now().Add(avoidFor).UnixNano()) }

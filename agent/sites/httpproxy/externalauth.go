@@ -40,14 +40,12 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 				}
 			}
 		}
-		h["Set-Cookie"] = answer.Header["Set-Cookie"] // a renewed session
+		r.authHeader, h["Set-Cookie"] = answer.Header, answer.Header["Set-Cookie"] // a renewed session
 		return true
 	case status == http.StatusUnauthorized && spec.SignIn != "":
-		location := expand(r, spec.SignIn)
-		if template := string(spec.SignIn); !strings.Contains(location, "?") {
-			location += "?rd=" + url.QueryEscape(original)
-		} else if !strings.Contains(template, "?rd=") && !strings.Contains(template, "&rd=") {
-			location += "&rd=" + url.QueryEscape(original)
+		location, parameter := expand(r, spec.SignIn), cmp.Or(spec.SignInParameter, "rd")+"="
+		if template := string(spec.SignIn); !strings.Contains(template, "?"+parameter) && !strings.Contains(template, "&"+parameter) {
+			location = withParameters(location, parameter+url.QueryEscape(original))
 		}
 		h["Location"], h["Set-Cookie"] = []string{location}, answer.Header["Set-Cookie"]
 		r.writeText(http.StatusFound, "")
@@ -94,6 +92,9 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 	o.set("X-Forwarded-Uri", r.target())
 	o.set("X-Forwarded-Method", r.in.Method)
 	o.set("X-Auth-Request-Redirect", r.target())
+	if !o.edit(r, spec.Edits) {
+		return nil, errors.New("the headers for its server are not valid")
+	}
 	if body := r.out.body; body != nil && spec.MaxBodyBytes > 0 {
 		if body.preload(); body.broken() {
 			return nil, body.err()

@@ -5,13 +5,9 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/http"
-	"net/url"
-	"os"
 	"slices"
 	"strconv"
-	"strings"
 
-	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -54,7 +50,7 @@ func rewritePath(r *request, spec *routing.PathRewrite) (ok bool) {
 	if spec == nil {
 		return true
 	}
-	if r.out.target, ok = r.path.rewrite(spec, &r.route.rule.matcher, r.query); !ok {
+	if r.out.target, ok = r.path.rewrite(spec, &r.route.rule.matcher, r.query, r.urlVariable); !ok {
 		r.refuse(http.StatusBadRequest, "The path is not valid after the route's rewrite.")
 	}
 	return ok
@@ -95,49 +91,6 @@ func redirect(r *request, spec *routing.Redirect) {
 	}
 	r.ownHeader().Set("Location", location)
 	r.writeText(cmp.Or(spec.Status, http.StatusFound), "")
-}
-
-// expand replaces the variables of a URL. All values keep their escapes, and cannot turn a path into a host.
-func expand(r *request, template routing.Template) string {
-	room := 4 * httpserver.MaxHeaderBytes
-	text := os.Expand(string(template), func(name string) string {
-		if room < 0 {
-			return ""
-		}
-		value := variable(r, name)
-		room -= len(value)
-		return value
-	})
-	if strings.HasPrefix(text, "/") && !strings.HasPrefix(string(template), "//") {
-		return "/" + strings.TrimLeft(text, `/\`)
-	}
-	return text
-}
-
-func variable(r *request, name string) string {
-	switch name {
-	case "scheme":
-		return r.origin.scheme
-	case "host":
-		return r.host
-	case "http_host", "best_http_host":
-		return r.in.Host
-	case "request_uri":
-		return r.target()
-	case "escaped_request_uri":
-		return url.QueryEscape(r.target())
-	case "uri":
-		return r.path.escaped
-	case "args":
-		return r.in.URL.RawQuery
-	case "is_args":
-		return r.query[:min(len(r.query), 1)]
-	case "request_method":
-		return url.QueryEscape(r.in.Method)
-	case "remote_addr":
-		return r.origin.text
-	}
-	return "$" + name
 }
 
 // mirror sends copies of the request in the background.

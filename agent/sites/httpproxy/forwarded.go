@@ -98,13 +98,12 @@ func copyRequestHeaders(r *request) {
 			out.add(name, value)
 		}
 	}
-	chain, node := r.conn.peerText, r.conn.peerText
+	node := r.conn.peerText
 	if r.conn.peer.Is6() {
 		node = `"[` + node + `]"`
 	}
 	forwarded := "for=" + node + `;host="` + r.in.Host + `";proto=` + r.conn.scheme()
 	if r.origin.trusted {
-		chain = strings.Join(append(slices.Clip(in["X-Forwarded-For"]), chain), ", ")
 		forwarded = strings.Join(append(slices.Clip(in["Forwarded"]), forwarded), ", ")
 	}
 	if r.id = first(in, "X-Request-Id"); r.id == "" {
@@ -115,7 +114,14 @@ func copyRequestHeaders(r *request) {
 		r.id = string(hex.AppendEncode(text[:0], random[:]))
 	}
 	out.header = append(out.header,
-		field{"Forwarded", forwarded}, field{"X-Forwarded-For", chain}, field{"X-Forwarded-Host", r.origin.host},
+		field{"Forwarded", forwarded}, field{"X-Forwarded-For", r.forwardedFor()}, field{"X-Forwarded-Host", r.origin.host},
 		field{"X-Forwarded-Port", strconv.Itoa(int(r.origin.port))}, field{"X-Forwarded-Proto", r.origin.scheme},
 		field{"X-Real-Ip", r.origin.text}, field{"X-Request-Id", r.id})
+}
+
+func (r *request) forwardedFor() string {
+	if !r.origin.trusted {
+		return r.conn.peerText
+	}
+	return strings.Join(append(slices.Clip(r.in.Header["X-Forwarded-For"]), r.conn.peerText), ", ")
 }

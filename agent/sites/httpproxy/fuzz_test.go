@@ -36,7 +36,7 @@ func FuzzPath(f *testing.F) {
 		}
 		equal(t, "path", seen(p.escaped), cmp.Or(strings.TrimSuffix(p.decoded, "/"), "/"))
 		equal(t, "end", p.offset(len(p.decoded)), len(p.escaped))
-		if target, ok := p.rewrite(&routing.PathRewrite{Type: routing.ReplaceTemplate, Value: template}, &m, ""); ok {
+		if target, ok := p.rewrite(&routing.PathRewrite{Type: routing.ReplaceTemplate, Value: template}, &m, "", func(string) string { return escaped }); ok {
 			seen(target)
 		}
 	})

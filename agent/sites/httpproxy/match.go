@@ -14,11 +14,13 @@ import (
 // times the lengths of their inputs.
 const quickMatching = 1 << 20
 
+const tooManyMatches = "Too many requests wait for the site's regular expressions. Try again."
+
 type matcher struct {
 	never                   bool // a regular expression is invalid
 	pathType                routing.PathType
 	path, method            string
-	regex                   *regexp.Regexp
+	regex, except           *regexp.Regexp
 	headers, query, cookies []valueMatcher
 	size                    int // of all regular expressions
 }
@@ -45,7 +47,7 @@ func compileMatch(spec *routing.Match) matcher {
 		}
 		return out
 	}
-	m.regex = regex(spec.PathType == routing.PathRegex, spec.Path)
+	m.regex, m.except = regex(spec.PathType == routing.PathRegex, spec.Path), regex(spec.Except != "", spec.Except)
 	m.headers, m.query, m.cookies = values(spec.Headers), values(spec.Query), values(spec.Cookies)
 	for i := range m.headers {
 		m.headers[i].name = http.CanonicalHeaderKey(m.headers[i].name)
@@ -120,7 +122,7 @@ func (m *matcher) matchesPath(path string) bool {
 	case routing.PathExact:
 		return path == m.path
 	case routing.PathRegex:
-		return m.regex.MatchString(path)
+		return m.regex.MatchString(path) && (m.except == nil || !m.except.MatchString(path))
 	}
 	rest, ok := strings.CutPrefix(path, m.path)
 	return ok && (m.pathType == routing.PathStringPrefix || rest == "" || rest[0] == '/')

@@ -49,6 +49,10 @@ type request struct {
 	endpoint *endpoint
 	session  string // the new value of a sticky session
 
+	snippets   *snippetState // may be nil
+	authHeader http.Header   // of the answer that let the request pass
+	expanded   int           // the bytes of variables so far
+
 	header       http.Header // what the proxy adds to the answer; may be nil
 	status       int
 	sent         int64
@@ -158,7 +162,7 @@ func (r *request) findRoute(t *table) bool {
 			return matches || err != nil // a later rule may be less protected
 		})
 		if err != nil {
-			r.refuse(http.StatusServiceUnavailable, "Too many requests wait for the site's regular expressions. Try again.")
+			r.refuse(http.StatusServiceUnavailable, tooManyMatches)
 			return false
 		}
 		r.route = found
@@ -205,17 +209,37 @@ func (r *request) serveRule(rule *rule) {
 	switch {
 	case r.out.hops >= maxHops:
 		r.writeText(http.StatusLoopDetected, "A backend of the route leads back to the route.\n")
-	case !admits(spec, r.origin.addr):
+	case rule.snippets != nil && runSnippets(r, rule.snippets):
+	case !spec.SatisfyAny && !admits(spec, r.origin.addr):
 		r.refuse(http.StatusForbidden, "This address may not use the site.")
 	case r.origin.scheme != "https" && r.needsHTTPS(spec):
 		redirect(r, &routing.Redirect{Status: http.StatusPermanentRedirect, Scheme: "https"})
 	case answerPreflight(r, spec.Filters.CORS):
+	case spec.Limits != nil:
+		done := rule.share.limiter.admit(spec.Limits, spec.Source.Name, r.origin.addr)
+		if done == nil {
+			r.ownHeader().Set("Retry-After", "1")
+			r.refuse(http.StatusServiceUnavailable, "This address exceeds the site's limit of requests. Try again.")
+			return
+		}
+		defer done()
+		fallthrough
+	default:
+		r.authenticateAndForward(ctx, rule)
+	}
+}
+
+func (r *request) authenticateAndForward(ctx context.Context, rule *rule) {
+	spec := rule.spec
+	trusted := spec.SatisfyAny && len(spec.AllowSources) > 0 && admits(spec, r.origin.addr)
+	switch {
 	case spec.MaxBodyBytes > 0 && r.in.ContentLength > spec.MaxBodyBytes:
 		r.fail(errBodyTooLarge)
-	case spec.BasicAuth != nil && !checkPassword(ctx, r, spec.BasicAuth):
-	case spec.ExternalAuth != nil && !checkExternally(ctx, r, spec.ExternalAuth):
+	case spec.BasicAuth != nil && !trusted && !checkPassword(ctx, r, spec.BasicAuth):
+	case spec.ExternalAuth != nil && !trusted && !checkExternally(ctx, r, spec.ExternalAuth):
 	case spec.Status != 0:
 		r.refuse(spec.Status, "")
+	case rule.snippets != nil && !editRequest(r):
 	case rule.filters.apply(r):
 		r.forward(ctx, rule)
 	}
@@ -258,7 +282,11 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 		defer mirror(r)
 	}
 	r.backendStart = time.Now()
-	answer, e, err := r.proxy.endpoints.send(ctx, b, &r.out, pinned)
+	preferred := pinned
+	if pinned == nil && rule.spec.HashBy != "" {
+		preferred = r.proxy.endpoints.byHash(b.spec, r.expandText(rule.spec.HashBy))
+	}
+	answer, e, err := r.proxy.endpoints.send(ctx, b, &r.out, preferred)
 	if r.endpoint = e; err != nil {
 		r.fail(err)
 		return

@@ -23,6 +23,7 @@ type rule struct {
 	invalid     error // why the rule answers 500
 	matcher     matcher
 	filters     *filters
+	snippets    []*snippet
 	backends    []*backend
 	totalWeight uint64
 	turn        atomic.Uint64
@@ -60,8 +61,14 @@ func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 		c.require(a.Backend != nil || a.URL != "", "URL", a.URL)
 		c.require(a.Method == "" || httpguts.ValidHeaderFieldName(a.Method), "method", a.Method)
 		c.names(a.ResponseHeaders...)
-		c.values(string(a.URL), string(a.SignIn))
+		c.values(string(a.URL), string(a.SignIn), a.SignInParameter)
+		c.edits(a.Edits)
 	}
+	for _, block := range spec.Snippets {
+		s := share.snippets.get(block, func() *snippet { return compileSnippet(block) })
+		r.snippets, c.err = append(r.snippets, s), cmp.Or(c.err, s.invalid)
+	}
+	c.require(!spec.SatisfyAny || spec.BasicAuth != nil || spec.ExternalAuth != nil, "setting", "SatisfyAny without authentication")
 	if spec.BasicAuth != nil {
 		c.values(spec.BasicAuth.Realm)
 	}

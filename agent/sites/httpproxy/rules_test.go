@@ -2,6 +2,7 @@ package httpproxy
 
 import (
 	"compress/gzip"
+	"fmt"
 	"io"
 	"net/http"
 	"net/netip"
@@ -243,4 +244,58 @@ func TestErrorPages(t *testing.T) {
 	s.get("/x").want(503, "Got-X-Code: 503", "Got-X-Original-URI: /x")
 	s.pods("web", http.NotFound)
 	s.get("/", "Cookie: a=b").want(404, "Pod: pages", "Got-Cookie")
+}
+
+func TestHashing(t *testing.T) {
+	nodes := []*site{newSite(t, Config{}), newSite(t, Config{})}
+	addrs := nodes[0].pods("web", echo("0"), echo("1"), echo("2"))
+	nodes[1].endpoints("web", addrs[1], addrs[0])
+	counts := map[string]int{}
+	for _, s := range nodes {
+		s.route(&routing.Rule{Backends: to("web"), HashBy: "$arg_user"})
+	}
+	for i := range 300 {
+		target := fmt.Sprint("/?user=", i)
+		pod := nodes[0].get(target).want(200).header.Get("Pod")
+		counts[pod]++
+		nodes[0].get(target+"&again").want(200, "Pod: "+pod)
+		if pod != "2" {
+			nodes[1].get(target).want(200, "Pod: "+pod)
+		}
+	}
+	equal(t, fmt.Sprint("all pods get keys: ", counts), min(counts["0"], counts["1"], counts["2"]) > 40, true)
+	nodes[1].endpoints("web", addrs[0], refusingAddr(t))
+	for i := range 30 {
+		nodes[1].get(fmt.Sprint("/?user=", i)).want(200)
+	}
+}
+
+func TestOldBrowsersGetNoSameSiteNone(t *testing.T) {
+	s := newSite(t, Config{})
+	s.pods("web", echo(""))
+	s.route(&routing.Rule{Backends: to("web"), Sticky: &routing.Sticky{Name: "s", SameSite: "None", SpareOldBrowsers: true}})
+	for agent, want := range map[string]bool{"Chrome/66.0": false, "Chrome/140.0": true, "CPU iPhone OS 12_4": false, "": true} {
+		equal(t, agent, strings.Contains(s.get("/", "User-Agent: "+agent).header.Get("Set-Cookie"), "SameSite=None"), want)
+	}
+}
+
+func TestVariables(t *testing.T) {
+	s := newSite(t, Config{})
+	s.pods("web", echo(""))
+	edit := func(name, value string) {
+		s.route(&routing.Rule{Backends: to("web"),
+			Snippets: []*routing.Snippet{{RequestHeaders: []routing.HeaderEdit{{Name: name, Value: routing.Template(value)}}}}})
+	}
+	edit("A", "$"+strings.Join(routing.Variables, " $")+" $"+strings.Join(routing.VariablePrefixes, "x $")+"x")
+	equal(t, "a variable is left", strings.Contains(s.get("/").want(200).header.Get("Got-A"), "$"), false)
+	edit("A", "$uri $arg_a $http_b")
+	s.get("/%0D%0Ax?a=%0A", "B: $host").want(200, "Got-A: /%0D%0Ax %0A $host")
+	edit("Host", "$http_b")
+	s.get("/", "B: a b").want(400)
+	edit("A", strings.Repeat("$http_b", 10))
+	s.get("/", "B: "+strings.Repeat("b", 40_000)).want(400)
+	edit("A", "a\r\nB: c")
+	s.get("/").want(500)
+	s.route(&routing.Rule{Filters: routing.Filters{Redirect: &routing.Redirect{URL: "/$arg_a/$http_b"}}})
+	s.get("/?a=/g.test", "B: a b&c").want(302, "Location: /g.test/a+b%26c")
 }

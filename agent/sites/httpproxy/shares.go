@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 	"weak"
+
+	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 const (
@@ -21,9 +23,12 @@ type share struct {
 	requests, mirrors, compressors, idle, buffered atomic.Int64
 	// A namespace does each kind of slow work on one processor at most.
 	hashing, matching, signing turn
+
+	limiter  limiter
+	snippets weakCache[*routing.Snippet, snippet]
 }
 
-type shares struct{ byNamespace weakCache[share] }
+type shares struct{ byNamespace weakCache[string, share] }
 
 func (s *shares) of(namespace string) *share {
 	return s.byNamespace.get(namespace, func() *share { return &share{hashing: newTurn(), matching: newTurn(), signing: newTurn()} })
@@ -53,19 +58,19 @@ func (t turn) run(ctx context.Context, work func()) error {
 }
 
 // weakCache gives all users of a key the same value, for as long as one of them holds it. The zero value is empty.
-type weakCache[V any] struct {
+type weakCache[K comparable, V any] struct {
 	mu     sync.Mutex
-	values map[string]weak.Pointer[V]
+	values map[K]weak.Pointer[V]
 }
 
-func (c *weakCache[V]) get(key string, create func() *V) *V {
+func (c *weakCache[K, V]) get(key K, create func() *V) *V {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if value := c.values[key].Value(); value != nil {
 		return value
 	}
 	if c.values == nil {
-		c.values = map[string]weak.Pointer[V]{}
+		c.values = map[K]weak.Pointer[V]{}
 	}
 	value := create()
 	c.values[key] = weak.Make(value)
@@ -73,7 +78,7 @@ func (c *weakCache[V]) get(key string, create func() *V) *V {
 	return value
 }
 
-func (c *weakCache[V]) forget(key string) {
+func (c *weakCache[K, V]) forget(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.values[key].Value() == nil {

@@ -3,6 +3,7 @@ package httpproxy
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -50,10 +51,21 @@ func findSession(r *request, rule *rule) (*backend, *endpoint) {
 
 func sendSession(r *request, h http.Header) {
 	if spec := r.route.rule.spec.Sticky; !spec.Header {
-		h.Add("Set-Cookie", sessionCookie(spec, r.session, r.origin.scheme == "https").String())
+		cookie := sessionCookie(spec, r.session, r.origin.scheme == "https")
+		if spec.SpareOldBrowsers && spec.SameSite == "None" && rejectsSameSiteNone(r.in.UserAgent()) {
+			cookie.SameSite = 0
+		}
+		h.Add("Set-Cookie", cookie.String())
 	} else if !framing(http.CanonicalHeaderKey(spec.Name)) {
 		h.Set(spec.Name, r.session)
 	}
+}
+
+// rejectsSameSiteNone recognizes Chrome 40 to 69, iOS 12, and Safari on macOS 10.14.
+func rejectsSameSiteNone(agent string) bool {
+	has := func(text string) bool { return strings.Contains(agent, text) }
+	return slices.ContainsFunc([]string{"Chrome/4", "Chrome/5", "Chrome/6", "iPhone OS 12", "CPU OS 12"}, has) ||
+		has("Mac OS X 10_14") && has("Safari") && !has("Chrome")
 }
 
 func sessionCookie(spec *routing.Sticky, value string, secure bool) *http.Cookie {

@@ -120,7 +120,7 @@ func (p requestPath) offset(decoded int) (at int) {
 
 // rewrite returns the new path with the query, which is empty or begins with "?". The path must match m. A rewrite fails
 // if it forms a dot segment, as "/static../key" would with the prefix "/static".
-func (p requestPath) rewrite(spec *routing.PathRewrite, m *matcher, query string) (target string, ok bool) {
+func (p requestPath) rewrite(spec *routing.PathRewrite, m *matcher, query string, variable func(string) string) (target string, ok bool) {
 	path := escapePath(spec.Value)
 	switch spec.Type {
 	case routing.ReplacePrefix:
@@ -132,41 +132,32 @@ func (p requestPath) rewrite(spec *routing.PathRewrite, m *matcher, query string
 			path += rest
 		}
 	case routing.ReplaceTemplate:
-		var groups []int
-		if m.regex != nil {
-			groups = m.regex.FindStringSubmatchIndex(p.decoded)
+		value, dropsQuery := strings.CutSuffix(spec.Value, "?")
+		if dropsQuery {
+			query = ""
 		}
-		template, parameters, _ := strings.Cut(spec.Value, "?")
-		path = p.expandGroups(template, groups, false)
+		template, parameters, _ := strings.Cut(value, "?")
+		found := p.groups(m.regex)
+		path = expandWithin(escapePath(template), maxExpansion, func(name string) string {
+			if _, escaped, ok := found.get(name); ok {
+				return escaped
+			}
+			return escapePath(variable(name))
+		})
 		if parameters != "" {
-			query = "?" + p.expandGroups(parameters, groups, true) + strings.Replace(query, "?", "&", 1)
+			query = "?" + expandWithin(escapePath(parameters), maxExpansion, func(name string) string {
+				if decoded, _, ok := found.get(name); ok {
+					return url.QueryEscape(decoded)
+				}
+				return variable(name)
+			}) + strings.Replace(query, "?", "&", 1)
 		}
 	}
 	if path = cmp.Or(path, "/"); path[0] != '/' {
 		path = "/" + path
 	}
 	decoded, err := url.PathUnescape(path)
-	return path + query, err == nil && !hasDotSegment(decoded) && len(path)+len(query) <= httpserver.MaxHeaderBytes
-}
-
-func (p requestPath) expandGroups(template string, groups []int, inQuery bool) string {
-	var out []byte
-	template = escapePath(template)
-	for i := 0; i < len(template) && len(out) <= httpserver.MaxHeaderBytes; i++ {
-		if template[i] != '$' || i+1 == len(template) || template[i+1] < '1' || template[i+1] > '9' {
-			out = append(out, template[i])
-			continue
-		}
-		i++
-		switch n := 2 * int(template[i]-'0'); {
-		case n >= len(groups) || groups[n] < 0:
-		case inQuery:
-			out = append(out, url.QueryEscape(p.decoded[groups[n]:groups[n+1]])...)
-		default:
-			out = append(out, p.escaped[p.offset(groups[n]):p.offset(groups[n+1])]...)
-		}
-	}
-	return string(out)
+	return path + query, err == nil && !hasDotSegment(decoded) && validTarget(query) && len(path)+len(query) <= httpserver.MaxHeaderBytes
 }
 
 // escapePath escapes the bytes of a user's text that cannot stand in a path. Existing escapes stay.

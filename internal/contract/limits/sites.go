@@ -1,11 +1,14 @@
 package limits
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/sites/nginxconf"
 )
 
 const (
@@ -74,7 +77,7 @@ func ingressRoutes(in *networkingv1.Ingress) int {
 			settings += len(value) + valueBytes*strings.Count(value, "\n")
 		}
 	}
-	aliases := min(len(strings.Fields(strings.ReplaceAll(in.Annotations[nginxPrefix+"server-alias"], ",", " "))), 100)
+	aliases := aliasCount(in)
 	routes, hosts := oneIf(in.Spec.DefaultBackend != nil), map[string]bool{}
 	for _, r := range in.Spec.Rules {
 		hosts[r.Host] = true
@@ -83,6 +86,8 @@ func ingressRoutes(in *networkingv1.Ingress) int {
 			routes += aliases * max(1, len(paths(&r)))
 		}
 	}
+	_, locations := snippetSize(in, "server-snippet")
+	routes += locations * hostCount(in)
 	routed := len(hosts)
 	for _, entry := range in.Spec.TLS {
 		for _, host := range entry.Hosts {
@@ -96,10 +101,45 @@ func ingressPatterns(in *networkingv1.Ingress) int {
 	regex := in.Annotations[nginxPrefix+"use-regex"]
 	patterns := regex != "" && regex != "false" || in.Annotations[nginxPrefix+"rewrite-target"] != ""
 	canary := PatternSize(in.Annotations[nginxPrefix+"canary-by-header-pattern"])
-	return max(canary, sum(in.Spec.Rules, func(r *networkingv1.IngressRule) int {
+	own, _ := snippetSize(in, "configuration-snippet")
+	server, _ := snippetSize(in, "server-snippet")
+	return own + server*hostCount(in) + max(canary, sum(in.Spec.Rules, func(r *networkingv1.IngressRule) int {
 		return sum(paths(r), func(p *networkingv1.HTTPIngressPath) int { return canary + oneIf(patterns)*PatternSize(p.Path) })
 	}))
 }
+
+func aliasCount(in *networkingv1.Ingress) int {
+	return min(len(strings.Fields(strings.ReplaceAll(in.Annotations[nginxPrefix+"server-alias"], ",", " "))), 100)
+}
+
+// hostCount bounds the hosts that get the locations of an Ingress's server-snippet.
+func hostCount(in *networkingv1.Ingress) int {
+	hosts := map[string]bool{}
+	for _, r := range in.Spec.Rules {
+		hosts[r.Host] = true
+	}
+	return (len(hosts)+aliasCount(in))<<oneIf(in.Annotations[nginxPrefix+"from-to-www-redirect"] != "") + oneIf(in.Spec.DefaultBackend != nil)
+}
+
+// snippetSize counts nothing for a snippet that cannot be parsed, because its routes are closed.
+func snippetSize(in *networkingv1.Ingress, annotation string) (patterns, locations int) {
+	directives, _ := nginxconf.Parse(strings.TrimSpace(in.Annotations[nginxPrefix+annotation]))
+	nginxconf.Walk(directives, func(d nginxconf.Directive) {
+		if pattern, ok := d.Pattern(); ok {
+			patterns += PatternSize(pattern)
+		}
+		locations += oneIf(d.Name == "location")
+	})
+	return patterns, locations
+}
+
+// IsPasswordHash reports whether a Secret's value is one user's hash, which sites can use by auth-secret-type: auth-map.
+func IsPasswordHash(value []byte) bool {
+	const longest = 64 // bcrypt has 60 characters
+	return len(value) <= longest && passwordHash.Match(value)
+}
+
+var passwordHash = regexp.MustCompile(`^(\$2[abxy]\$|\$apr1\$|\{SHA\})[!-~]+\s*$`)
 
 // field returns a value of a custom object, or nil.
 func field(v any, path ...string) any {
@@ -195,7 +235,13 @@ var siteKeys = []string{corev1.TLSCertKey, corev1.TLSPrivateKeyKey, "ca.crt", "c
 
 // siteKeyBytes also counts the objects that no site names yet, because a site can name them at any time.
 func siteKeyBytes(obj any) int64 {
-	return int64(sum(siteKeys, func(key *string) int {
+	users := 0
+	if s, ok := obj.(*corev1.Secret); ok {
+		for user, hash := range s.Data {
+			users += oneIf(IsPasswordHash(hash)) * (len(user) + len(hash))
+		}
+	}
+	return int64(users + sum(siteKeys, func(key *string) int {
 		switch o := obj.(type) {
 		case *corev1.Secret:
 			return len(o.Data[*key])

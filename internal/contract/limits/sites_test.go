@@ -38,6 +38,10 @@ func TestAmountsOfSites(t *testing.T) {
 			"site-routes=8"},
 		{ingresses, ingresstest.New("i", "Prefix h/a{100} a", "rewrite-target: /"), "site-routes=1 site-patterns=214"},
 		{ingresses, ingresstest.New("i", "Prefix h/ a", "Prefix h/b a", "canary-by-header-pattern: a{100}"), "site-routes=2 site-patterns=424"},
+		{ingresses, ingresstest.New("i", "Prefix h/ a", "Prefix g/ a", "server-snippet: location ~ a{100} {}"), "site-routes=2"},
+		{ingresses, ingresstest.New("i", "Prefix h/ a", "Prefix g/ a", `server-snippet: location ~ "a{100}" {}`), "site-routes=4 site-patterns=424"},
+		{ingresses, ingresstest.New("i", "Prefix h/ a", "Prefix h/b a", `configuration-snippet: if ($a ~ "a{100}") {}`), "site-routes=2 site-patterns=212"},
+		{"secrets", &corev1.Secret{Data: map[string][]byte{"ann": []byte("{SHA}abcd"), "password": []byte("abcd")}}, "site-key-bytes=12"},
 		{httpRoutes, custom(t, "parentRefs: [{name: g}], rules: [{backendRefs: [{name: a, port: 80}]}]"), "site-routes=4"},
 		{httpRoutes, custom(t, "parentRefs: [{sectionName: a}, {sectionName: b}], hostnames: [a, b, c], rules: [{matches: [{}, {path: "+
 			pattern+", method: GET, headers: ["+pattern+"]}]}]"), "site-routes=12 site-patterns=848"},

@@ -17,6 +17,10 @@ const (
 	Certificate Use = 1 << iota
 	Authority
 	Users
+	// UserMap is for a Secret with one key for each user. Nodes get the entries that are hashes of passwords.
+	UserMap
+	// Guarded gives an Ingress the annotation that closes it on agents of v0.2.0.
+	Guarded
 	// Whole is for the cluster's settings, ACME's challenges, and objects of other resources.
 	Whole
 )

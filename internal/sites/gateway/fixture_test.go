@@ -147,7 +147,7 @@ func faults(res *Result) (out []string) {
 
 // answer names the object whose rule comes first for a host on the nodes' addresses, by the rules of package routing.
 func answer(in Input, res *Result, port uint16, host string) string {
-	ingresses := new(ingress.Translator).Translate(in.Ingresses, nil, res.Claims...)
+	ingresses := new(ingress.Translator).Translate(in.Ingresses, ingress.Lookup{}, res.Claims...)
 	all := slices.DeleteFunc(res.Listeners([]routing.Listener{ingresses.HTTP, ingresses.HTTPS}), func(l routing.Listener) bool {
 		return l.Address.IsValid() || l.Port != port
 	})

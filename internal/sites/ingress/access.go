@@ -16,18 +16,31 @@ import (
 )
 
 // readAccess reads the annotations that restrict access. A mistake in any of them closes the routes.
-func (s *site) readAccess(cas CAs) {
+func (s *site) readAccess(lookup Lookup) {
 	a, rule := &s.notes, &s.template
 	rule.AllowSources, rule.DenySources = readRanges(a, "whitelist-source-range"), readRanges(a, "denylist-source-range")
 	if ranges := readRanges(a, "allowlist-source-range"); ranges != nil {
 		rule.AllowSources = ranges
 	}
-	rule.BasicAuth, rule.ExternalAuth, s.clientAuth = s.readBasicAuth(), s.readExternalAuth(), s.readClientAuth(cas)
-	if cmp.Or(a.text("satisfy"), "all") != "all" {
-		a.ignore("satisfy", "a request must pass all checks")
+	rule.BasicAuth, rule.ExternalAuth, s.clientAuth = s.readBasicAuth(), s.readExternalAuth(lookup), s.readClientAuth(lookup.CAs)
+	switch satisfy := cmp.Or(a.text("satisfy"), "all"); {
+	case satisfy == "any" && (rule.BasicAuth == nil || rule.ExternalAuth == nil):
+		rule.SatisfyAny = rule.BasicAuth != nil || rule.ExternalAuth != nil
+	case satisfy != "all":
+		a.ignore("satisfy", `write "any" with source ranges and one kind of authentication`)
 	}
+	if global := a.text("enable-global-auth"); global != "" && global != "false" && rule.ExternalAuth == nil {
+		a.refuse("enable-global-auth", "Holt has no global authentication, so set auth-url, or remove the annotation")
+	}
+	if rule.BasicAuth != nil { // as in ingress-nginx, the backend does not get the password
+		s.edits.RequestHeaders = append(s.edits.RequestHeaders, routing.HeaderEdit{Name: "Authorization"})
+	}
+	rule.Limits = readLimits(a)
 	if s.passthrough = a.boolean("ssl-passthrough", false); s.passthrough {
 		s.needExactHosts("ssl-passthrough")
+		if rule.Limits != nil {
+			a.ignore("limit-rps", "Holt cannot count the requests of ssl-passthrough, so limit them in the backend")
+		}
 		if restricts(rule) || s.clientAuth != nil {
 			a.refuse("ssl-passthrough", "it would bypass the other checks, so move these into the backend")
 		}
@@ -49,6 +62,24 @@ func readRanges(a *annotations, name string) []netip.Prefix {
 	return ranges
 }
 
+// readLimits has the defaults of ingress-nginx.
+func readLimits(a *annotations) *routing.Limits {
+	const most = 1_000_000
+	l := &routing.Limits{PerSecond: a.number("limit-rps", 0, 0, most), PerMinute: a.number("limit-rpm", 0, 0, most),
+		InFlight: a.number("limit-connections", 0, 0, most), BurstFactor: cmp.Or(a.number("limit-burst-multiplier", 0, 0, most), 5)}
+	for _, name := range []string{"limit-whitelist", "limit-allowlist"} {
+		if ranges, err := feed.ParseRanges(a.text(name)); err != nil {
+			a.ignore(name, err.Error())
+		} else {
+			l.Exempt = append(l.Exempt, ranges...)
+		}
+	}
+	if l.PerSecond+l.PerMinute+l.InFlight == 0 {
+		return nil
+	}
+	return l
+}
+
 func (s *site) readBasicAuth() *routing.BasicAuth {
 	a := &s.notes
 	kind, realm, form, secret := a.text("auth-type"), a.text("auth-realm"), a.text("auth-secret-type"), s.secret("auth-secret")
@@ -56,32 +87,37 @@ func (s *site) readBasicAuth() *routing.BasicAuth {
 	case kind == "" && secret == "":
 	case kind != "basic" || secret == "":
 		a.refuse("auth-type", `write "basic", and name a Secret in auth-secret`)
+	case form == "auth-map":
+		return &routing.BasicAuth{Realm: realm, Users: s.ingress.Namespace + "/" + secret + userMapSuffix}
 	case form != "" && form != "auth-file":
-		a.refuse("auth-secret-type", "remove it, and put an htpasswd file into the Secret's key auth")
+		a.refuse("auth-secret-type", `write "auth-file" or "auth-map"`)
 	default:
 		return &routing.BasicAuth{Realm: realm, Users: s.ingress.Namespace + "/" + secret}
 	}
 	return nil
 }
 
-func (s *site) readExternalAuth() *routing.ExternalAuth {
+func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 	a := &s.notes
-	auth := &routing.ExternalAuth{Method: a.text("auth-method"), SignIn: routing.Template(a.text("auth-signin")),
-		RequestHeaders: []string{"*"}, ResponseHeaders: list(a.text("auth-response-headers"))}
-	target := a.text("auth-url")
+	auth := &routing.ExternalAuth{Method: a.text("auth-method"), SignIn: a.template("auth-signin"),
+		SignInParameter: url.QueryEscape(a.text("auth-signin-redirect-param")),
+		RequestHeaders:  []string{"*"}, ResponseHeaders: list(a.text("auth-response-headers"))}
+	target, back := string(a.template("auth-url")), a.template("auth-request-redirect")
 	if target == "" {
 		return nil
 	}
 	if auth.Method != "" && !httpguts.ValidHeaderFieldName(auth.Method) {
 		a.refuse("auth-method", "write one method, such as GET")
 	}
-	if !httpguts.ValidHeaderFieldValue(target + string(auth.SignIn)) {
-		a.refuse("auth-url", "write it and auth-signin on one line each")
+	if !httpguts.ValidHeaderFieldValue(target + string(auth.SignIn+back)) {
+		a.refuse("auth-url", "write it, auth-signin and auth-request-redirect on one line each")
 	}
 	if slices.ContainsFunc(auth.ResponseHeaders, func(name string) bool { return !httpguts.ValidHeaderFieldName(name) }) {
 		a.refuse("auth-response-headers", "write names of headers between commas")
 	}
-	auth.URL = routing.Template(target)
+	if auth.URL = routing.Template(target); back != "" {
+		auth.Edits = []routing.HeaderEdit{{Name: "X-Auth-Request-Redirect", Value: back}}
+	}
 	if strings.HasPrefix(target, "https://$host/") || strings.HasPrefix(target, "http://$host/") {
 		s.needExactHosts("auth-url") // or the client would choose the server that checks it
 		return auth
@@ -89,6 +125,10 @@ func (s *site) readExternalAuth() *routing.ExternalAuth {
 	var err error
 	if auth.Backend, err = backendOf(target, s.ingress.Namespace); err != nil {
 		a.refuse("auth-url", err.Error())
+	} else if s.authRefusal = authRefusal(s.ingress, lookup); s.authRefusal != "" {
+		a.refuse("auth-url", s.authRefusal)
+	} else if auth.Backend == nil {
+		s.checkShortName(target, lookup)
 	}
 	return auth
 }
@@ -149,8 +189,8 @@ func (s *site) authorities(cas CAs, secret string) string {
 	return s.cas[secret]
 }
 
-// backendOf returns the Service that a URL names, or nil for a host outside the cluster. The agent checks the addresses
-// of such a host when it dials.
+// backendOf returns the Service that a URL names, which may be in another namespace. It returns nil for a host outside the
+// cluster, whose addresses the agent checks when it dials.
 func backendOf(target, namespace string) (*routing.Backend, error) {
 	u, err := url.Parse(target)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.Contains(u.Host, "$") {
@@ -162,10 +202,10 @@ func backendOf(target, namespace string) (*routing.Backend, error) {
 	switch {
 	case host == "localhost", err == nil && !ip.IsGlobalUnicast():
 		return nil, errors.New("loopback and link-local addresses are not allowed, so name a Service")
-	case err == nil, len(labels) == 2, len(labels) > 2 && labels[2] != "svc":
+	case err == nil, len(labels) == 2 && (labels[1] != namespace || u.Scheme != "http"), len(labels) > 2 && labels[2] != "svc":
 		return nil, nil
-	case len(labels) > 2 && labels[1] != namespace:
-		return nil, errors.New("name a Service of the Ingress's own namespace, or the public URL of the other Service")
+	case len(labels) > 2:
+		namespace = labels[1]
 	}
 	b := &routing.Backend{Weight: 1, Endpoints: routing.EndpointsKey{Namespace: namespace, Service: labels[0], Port: cmp.Or(u.Port(), "80")}}
 	if u.Scheme == "https" {

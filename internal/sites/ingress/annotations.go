@@ -8,6 +8,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 const nginxPrefix = "nginx.ingress.kubernetes.io/"
@@ -29,7 +33,7 @@ var (
 	// controllerDomains end the prefixes of annotations that are meant for an ingress controller.
 	controllerDomains = []string{"ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "haproxy-ingress.github.io", "konghq.com", "holt.dev"}
 	// readElsewhere are Holt's annotations that change no rule.
-	readElsewhere = []string{ShareAnnotation, "holt.dev/acme", "holt.dev/acme-retry", "holt.dev/certificates"}
+	readElsewhere = []string{ShareAnnotation, GuardedAnnotation, "holt.dev/acme", "holt.dev/acme-retry", "holt.dev/certificates"}
 	// accessWords occur in the names of annotations that can restrict access.
 	accessWords = []string{"auth", "jwt", "whitelist", "allowlist", "allow-list", "blacklist", "deny", "source-range", "inbound-cidrs",
 		"snippet", "modsecurity", "owasp", "waf", "middlewares", "tls.options", "plugins"}
@@ -44,9 +48,20 @@ var (
 // annotations reads one Ingress's annotations, and remembers which it has read. Names without a prefix are ingress-nginx's.
 type annotations struct {
 	values   map[string]string
+	groups   map[string]bool // the named groups of the Ingress's paths
 	read     []string
 	problems []Problem
 	closed   bool
+}
+
+func newAnnotations(in *networkingv1.Ingress) annotations {
+	a := annotations{values: in.Annotations, groups: map[string]bool{}}
+	for _, rule := range in.Spec.Rules {
+		for i := 0; rule.HTTP != nil && i < len(rule.HTTP.Paths); i++ {
+			addGroups(a.groups, rule.HTTP.Paths[i].Path)
+		}
+	}
+	return a
 }
 
 func fullName(name string) string {
@@ -65,6 +80,16 @@ func (a *annotations) text(name string) string {
 		a.read = append(a.read, fullName(name))
 	}
 	return strings.TrimSpace(value)
+}
+
+// template reads a text with variables.
+func (a *annotations) template(name string) routing.Template {
+	t := routing.Template(a.text(name))
+	if unknown := t.Unknown(a.groups); unknown != "" {
+		a.problems = append(a.problems, Problem{AnnotationIgnored,
+			fmt.Sprintf("the variable %.80s in the annotation %s stays as it is: Holt does not know it, so use another", unknown, fullName(name))})
+	}
+	return t
 }
 
 func (a *annotations) boolean(name string, fallback bool) bool {

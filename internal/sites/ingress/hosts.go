@@ -83,10 +83,7 @@ func (c Claims) Conflict(namespace, host string) *Claim {
 			first = wide
 		}
 	}
-	if first == nil || first.Namespace == namespace {
-		return nil
-	}
-	if shared := list(first.Shared); slices.Contains(shared, "*") || slices.Contains(shared, namespace) {
+	if first == nil || first.Namespace == namespace || listsNamespace(first.Shared, namespace) {
 		return nil
 	}
 	return first

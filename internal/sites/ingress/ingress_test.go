@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -16,27 +17,30 @@ import (
 
 // agent/sites tests the routes through real HTTP.
 
-func noCAs(string, string) string { return "" }
+var noObjects = Lookup{func(string, string) string { return "" }, func(string, string) *corev1.Service { return nil }}
 
 func TestProblems(t *testing.T) {
 	for reason, cases := range map[string][]string{
 		"": {"proxy-body-size: 50M", "proxy-buffering: off", "cert-manager.io/cluster-issuer: x", "example.com/author: x", "auth-realm: x",
 			"holt.dev/acme: false", "holt.dev/certificates: {}", "holt.dev/share-hosts: *", "holt.dev/compress: true",
-			"auth-url: https://$host/oauth2/auth", "auth-url: https://login.example.com/?rd=$request_uri", "auth-url: http://check:8080/"},
-		AnnotationIgnored: {"proxy-body-size: m", "proxy-body-size: 99999999999g", "ssl-redirect: maybe", "limit-rps: 1", "enable-modsecurity: false",
-			"holt.dev/compres: true",
-			"auth-cache-key: x", "satisfy: any", "backend-protocol: FCGI", "mirror-target: http://a.other.svc", "holt.dev/request-headers: a b: c",
+			"auth-url: https://$host/oauth2/auth", "auth-url: https://login.example.com/?rd=$request_uri", "auth-url: http://check:8080/",
+			"limit-rps: 1", "load-balance: round_robin", "proxy-redirect-from: default", "proxy-cookie-path: off", "enable-global-auth: false",
+			"rewrite-target: /$uri$1$http_a"},
+		AnnotationIgnored: {"proxy-body-size: m", "proxy-body-size: 99999999999g", "ssl-redirect: maybe", "limit-rate: 1", "enable-modsecurity: false",
+			"holt.dev/compres: true", "rewrite-target: /$rest", "permanent-redirect: /$msec", "upstream-hash-by: $ssl_session_id", "limit-rps: many",
+			"proxy-redirect-from: http://a/", "proxy-cookie-path: ~^/a /b", "proxy-cookie-path: / /a;deny all", "load-balance: ewma",
+			"auth-cache-key: x", "satisfy: some", "backend-protocol: FCGI", "mirror-target: http://a.other.svc", "holt.dev/request-headers: a b: c",
 			"traefik.ingress.kubernetes.io/router.entrypoints: web", "affinity: cookie; session-cookie-name: my session", "permanent-redirect: /a\nb"},
 		RoutesClosed: {"server-snippet: x", "enable-modsecurity: true", "auth-tls-match-cn: x", "whitelist-source-range: 10.0.0.0/8, office",
 			"whitelist-source-range: ,", "whitelist-source-ranges: 10.0.0.0/8", "auth-type: digest; auth-secret: s", "auth-secret: s", "auth-type: basic",
 			"auth-type: basic; auth-secret: other/s", "auth-url: http://a.other.svc/", "auth-url: http://localhost/", "auth-url: http://[::1]/",
 			"auth-url: http://169.254.0.7/", "auth-url: ftp://a/", "auth-url: https://$http_host/", "auth-url: https://$host/; Prefix *.h/ a",
-			"auth-tls-secret: missing", "proxy-ssl-verify: on", "traefik.ingress.kubernetes.io/router.middlewares: x",
+			"enable-global-auth: true", "auth-tls-secret: missing", "proxy-ssl-verify: on", "traefik.ingress.kubernetes.io/router.middlewares: x",
 			"ingress.kubernetes.io/auth-type: basic", "auth-url: http://check/; auth-method: GET POST"},
 	} {
 		for _, c := range cases {
 			in := ingresstest.New("i", strings.Split("Prefix h/ a; "+c, "; ")...)
-			r := new(Translator).Translate([]*networkingv1.Ingress{in}, noCAs)
+			r := new(Translator).Translate([]*networkingv1.Ingress{in}, noObjects)
 			if got := append(r.Problems[in], Problem{})[0]; got.Reason != reason {
 				t.Errorf("%s: %v, want %q", c, got, reason)
 			}
@@ -59,7 +63,7 @@ func TestDocumentedAnnotationsAreRead(t *testing.T) {
 	}
 	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*)").FindAllStringSubmatch(section, -1) {
 		for _, name := range list(strings.ReplaceAll(row[1], "`", "")) {
-			if s := newSite(ingresstest.New("i", name+": x"), noCAs); len(s.notes.read) == 0 && name != ShareAnnotation {
+			if s := newSite(ingresstest.New("i", name+": x"), noObjects); len(s.notes.read) == 0 && name != ShareAnnotation {
 				t.Errorf("%s is not read", name)
 			}
 		}
@@ -86,7 +90,7 @@ func TestOnlyTheHolderOfAHostGetsACertificate(t *testing.T) {
 func TestEachPathHasItsSessionCookie(t *testing.T) {
 	for line, want := range map[string]string{"class holt": "/api /", "session-cookie-path: /x": "/x /x", "use-regex: true": " "} {
 		in := ingresstest.New("i", "Prefix h/ a", "Prefix h/api/ b", "affinity: cookie", line)
-		rules := new(Translator).Translate([]*networkingv1.Ingress{in}, noCAs).HTTP.Hosts[0].Rules
+		rules := new(Translator).Translate([]*networkingv1.Ingress{in}, noObjects).HTTP.Hosts[0].Rules
 		if got := rules[0].Sticky.Path + " " + rules[1].Sticky.Path; got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
@@ -99,7 +103,7 @@ func FuzzAnnotation(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name, value, path string) {
 		in := ingresstest.New("i", "ImplementationSpecific h/ a")
 		in.Annotations, in.Spec.Rules[0].HTTP.Paths[0].Path = map[string]string{fullName(name): value}, path
-		for _, h := range new(Translator).Translate([]*networkingv1.Ingress{in}, noCAs).HTTP.Hosts {
+		for _, h := range new(Translator).Translate([]*networkingv1.Ingress{in}, noObjects).HTTP.Hosts {
 			for _, r := range h.Rules {
 				if a := r.ExternalAuth; a != nil && a.Backend != nil && a.Backend.Endpoints.Namespace != in.Namespace {
 					t.Errorf("it reaches %v", a.Backend.Endpoints)

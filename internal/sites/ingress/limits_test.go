@@ -17,7 +17,7 @@ func TestAliasesAreBounded(t *testing.T) {
 		names += fmt.Sprintf(" a%d.example.com", i)
 	}
 	in := ingresstest.New("web", "Prefix example.com/ web", names)
-	r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil)
+	r := new(Translator).Translate([]*networkingv1.Ingress{in}, noObjects)
 	if len(r.HTTPS.Hosts) != 101 || len(r.Problems[in]) != 1 {
 		t.Errorf("%d hosts, problems %v", len(r.HTTPS.Hosts), r.Problems[in])
 	}
@@ -28,7 +28,7 @@ func TestCertificatesOfAHostAreBounded(t *testing.T) {
 	for i := range 1000 {
 		in.Spec.TLS = append(in.Spec.TLS, networkingv1.IngressTLS{SecretName: fmt.Sprint("s", i)})
 	}
-	if r := new(Translator).Translate([]*networkingv1.Ingress{in}, nil); len(r.HTTPS.Hosts[0].Certificates) != 64 || len(r.Problems[in]) != 1 {
+	if r := new(Translator).Translate([]*networkingv1.Ingress{in}, noObjects); len(r.HTTPS.Hosts[0].Certificates) != 64 || len(r.Problems[in]) != 1 {
 		t.Errorf("%d certificates, problems %v", len(r.HTTPS.Hosts[0].Certificates), r.Problems[in])
 	}
 }
@@ -39,7 +39,7 @@ func TestIngressesShareTheirCAs(t *testing.T) {
 	var r *Result
 	for i := range 3 {
 		all = append(all, ingresstest.New(fmt.Sprint(i), fmt.Sprintf("Prefix h%d/ web", i), "auth-tls-secret: ca"))
-		r = translator.Translate(all, func(_, _ string) string { return strings.Repeat("x", 1<<20) })
+		r = translator.Translate(all, Lookup{CAs: func(_, _ string) string { return strings.Repeat("x", 1<<20) }})
 	}
 	if unsafe.StringData(r.Named[0].ClientAuth.CAs) != unsafe.StringData(r.Named[2].ClientAuth.CAs) {
 		t.Error("each Ingress has its own copy")

@@ -41,11 +41,13 @@ func mergeHost(name string, sites []*site) *mergedHost {
 			guard = s
 		}
 	}
-	paths, canaries := m.mergePaths(name)
+	snippets, locations := m.serverSnippets(name)
+	paths, canaries := m.mergePaths(name, locations)
 	var passthrough *routing.Rule
 	for _, p := range paths {
 		rule := p.rule
 		switch {
+		case p.location:
 		case guard != nil && (p.site.passthrough || p.site.clientAuth != nil && *p.site.clientAuth != *guard.clientAuth):
 			m.problem(p.site, RoutesClosed, "%s%s answers 503: use the auth-tls-secret of the Ingress %s, which has the same host",
 				name, p.text, guard.ingress.Name)
@@ -53,7 +55,7 @@ func mergeHost(name string, sites []*site) *mergedHost {
 		case p.site.passthrough && len(rule.Backends) > 0 && (passthrough == nil || p.text == "/"):
 			passthrough = rule
 		}
-		if (tls || p.site.passthrough) && p.site.redirectTLS {
+		if rule = snippets.apply(p.site, rule); (tls || p.site.passthrough) && p.site.redirectTLS {
 			rule = redirected(rule)
 		} else if host.SpareCertificates != nil && p.site.redirectTLS && !isChallenge(rule) {
 			rule = new(*rule)
@@ -64,6 +66,9 @@ func mergeHost(name string, sites []*site) *mergedHost {
 		} else {
 			host.Rules = append(host.Rules, rule)
 		}
+	}
+	if s := snippets[sites[0].ingress.Namespace]; s != nil && len(s.server.block.Steps) > 0 { // it also answers for unknown paths
+		host.Rules = append(host.Rules, snippets.apply(s, &routing.Rule{Source: s.template.Source, Status: http.StatusNotFound}))
 	}
 	named := routing.Listener{Port: ports.HTTPS, Hostname: name}
 	switch {
@@ -94,15 +99,23 @@ type pathKey struct {
 func (p path) key() pathKey { return pathKey{p.text, p.rule.Match.PathType == routing.PathExact} }
 
 // rank is highest for an exact path, and then higher for the longer path. A default backend has no text and comes last.
-func (p path) rank() int {
+// As in nginx, the regular expressions of a server-snippet come before all other paths that are not exact.
+func (p path) rank(hostHasRegex bool) int {
 	if p.key().exact {
 		return 1 << 30 // also beats a regular expression with a longer text
+	}
+	if p.location && p.rule.Match.PathType == routing.PathRegex {
+		return 1 << 29
+	}
+	if p.beatsRegex && hostHasRegex {
+		return 1<<29 + len(p.text)
 	}
 	return len(p.text)
 }
 
-// mergePaths returns a host's paths in the order of precedence, and the canaries of these paths.
-func (m *mergedHost) mergePaths(host string) (paths []path, canaries map[pathKey]path) {
+// mergePaths returns a host's paths in the order of precedence, and the canaries of these paths. Locations win a tie.
+func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, canaries map[pathKey]path) {
+	paths = locations
 	taken := map[pathKey]*site{}
 	var trials []path
 	for _, s := range m.sites {
@@ -131,7 +144,8 @@ func (m *mergedHost) mergePaths(host string) (paths []path, canaries map[pathKey
 	if s := fallbackOf(host, m.sites); s != nil {
 		paths = append(paths, path{rule: s.fallback, site: s})
 	}
-	slices.SortStableFunc(paths, func(a, b path) int { return cmp.Compare(b.rank(), a.rank()) })
+	regex := slices.ContainsFunc(paths, func(p path) bool { return !p.location && p.rule.Match.PathType == routing.PathRegex })
+	slices.SortStableFunc(paths, func(a, b path) int { return cmp.Compare(b.rank(regex), a.rank(regex)) })
 	return paths, canaries
 }
 

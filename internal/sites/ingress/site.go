@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/utils/ptr"
@@ -21,6 +23,8 @@ type site struct {
 	// template and backend hold what the annotations say about every rule and every backend.
 	template routing.Rule
 	backend  routing.Backend
+	edits    routing.Snippet // of annotations; it becomes a part of the configuration-snippet
+	server   *serverSnippet
 
 	regex, redirectTLS, passthrough bool
 	rewrite, appRoot                string
@@ -28,25 +32,28 @@ type site struct {
 	canary                          *canary
 	exactHosts                      bool // its access rules hold only for hosts without a wildcard
 
-	paths    map[string][]path // by host; a host may have no paths
-	fallback *routing.Rule     // of the default backend
-	claims   []*Claim
-	cas      map[string]string // what it has read, by the Secret's name
+	paths       map[string][]path // by host; a host may have no paths
+	fallback    *routing.Rule     // of the default backend
+	claims      []*Claim
+	cas         map[string]string // what it has read, by the Secret's name
+	authRefusal string
 }
 
 // path is a rule with the path that the Ingress gave it.
 type path struct {
-	text string
-	rule *routing.Rule
-	site *site
+	text                 string
+	rule                 *routing.Rule
+	site                 *site
+	location, beatsRegex bool // a location of a server-snippet, and its modifier ^~
 }
 
-func newSite(in *networkingv1.Ingress, cas CAs) *site {
-	s := &site{ingress: in, claims: appendClaims(nil, in), tls: indexTLS(in), notes: annotations{values: in.Annotations}, paths: map[string][]path{},
+func newSite(in *networkingv1.Ingress, lookup Lookup) *site {
+	s := &site{ingress: in, claims: appendClaims(nil, in), tls: indexTLS(in), notes: newAnnotations(in), paths: map[string][]path{},
 		template: routing.Rule{Source: routing.Source{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name}}}
 	s.readTraffic()
-	s.readBackend(cas)
-	s.readAccess(cas)
+	s.readBackend(lookup.CAs)
+	s.readAccess(lookup)
+	s.readSnippets()
 	s.canary = readCanary(&s.notes)
 	s.notes.reportUnread()
 	if b := in.Spec.DefaultBackend; b != nil {
@@ -64,14 +71,14 @@ func newSite(in *networkingv1.Ingress, cas CAs) *site {
 	return s
 }
 
-// outdated reports whether the trusted certificates have changed since the translation.
-func (s *site) outdated(cas CAs) bool {
+// outdated reports whether the objects that the Ingress names have changed its translation.
+func (s *site) outdated(lookup Lookup) bool {
 	for secret, read := range s.cas {
-		if cas(s.ingress.Namespace, secret) != read {
+		if lookup.CAs(s.ingress.Namespace, secret) != read {
 			return true
 		}
 	}
-	return false
+	return s.template.ExternalAuth != nil && authRefusal(s.ingress, lookup) != s.authRefusal
 }
 
 func (s *site) addRule(rule networkingv1.IngressRule) {
@@ -91,7 +98,7 @@ func (s *site) addRule(rule networkingv1.IngressRule) {
 }
 
 func (s *site) redirect(m routing.Match, to *routing.Redirect) path {
-	return path{m.Path, &routing.Rule{Source: s.template.Source, Match: m, Filters: routing.Filters{Redirect: to}}, s}
+	return path{text: m.Path, rule: &routing.Rule{Source: s.template.Source, Match: m, Filters: routing.Filters{Redirect: to}}, site: s}
 }
 
 func (s *site) path(p networkingv1.HTTPIngressPath) path {
@@ -107,12 +114,17 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 	case kind == networkingv1.PathTypeExact:
 		m.PathType = routing.PathExact
 	case regex:
-		m = routing.Match{PathType: routing.PathRegex, Path: "(?i)^(?:" + text + ")"}
-		if _, err := regexp.Compile(m.Path); err != nil {
+		var err error
+		if m, err = regexMatch(text); err != nil {
 			// Without a rule, the requests would reach a shorter path that may be less protected.
-			literal := text[:strings.IndexAny(text+"(", `\.+*?()|[]{}^$`)]
+			end := strings.IndexAny(text+"(", `\.+*?()|[]{}^$`)
+			if end > 1 && end < len(text) && strings.IndexByte("*?{", text[end]) >= 0 { // the last character is optional
+				_, size := utf8.DecodeLastRuneInString(text[:end])
+				end -= size
+			}
+			literal := text[:end]
 			s.problem("the paths below %s answer 503: write %q in the syntax of RE2 (%v)", literal, text, err)
-			return path{text, s.closed(routing.Match{PathType: routing.PathStringPrefix, Path: literal}), s}
+			return path{text: text, rule: s.closed(routing.Match{PathType: routing.PathRegex, Path: "(?i)^" + literal}), site: s}
 		}
 	case kind == networkingv1.PathTypePrefix:
 		text = "/" + strings.Trim(text, "/")
@@ -120,12 +132,16 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 	}
 	rule := s.rule(m, p.Backend)
 	if challenge { // as no-auth-locations and no-tls-redirect-locations of ingress-nginx
-		rule.BasicAuth, rule.ExternalAuth, rule.RedirectToHTTPS = nil, nil, false
+		rule.BasicAuth, rule.ExternalAuth, rule.SatisfyAny, rule.RedirectToHTTPS = nil, nil, false, false
 	}
-	if rewrites {
+	if rewrites && isURL(s.rewrite) && rule.Status == 0 { // nginx's rewrite redirects
+		location, dropsQuery := strings.CutSuffix(s.rewrite, "?")
+		answer := &routing.Answer{Status: http.StatusFound, Location: routing.Template(location), KeepQuery: !dropsQuery}
+		rule.Snippets = append(slices.Clip(rule.Snippets), &routing.Snippet{Steps: []routing.Step{{Answer: answer}}})
+	} else if rewrites {
 		rule.Filters.RewritePath = &routing.PathRewrite{Type: routing.ReplaceTemplate, Value: s.rewrite}
 	}
-	return path{text, rule, s}
+	return path{text: text, rule: rule, site: s}
 }
 
 func (s *site) rule(m routing.Match, to networkingv1.IngressBackend) *routing.Rule {

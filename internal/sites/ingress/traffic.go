@@ -19,7 +19,16 @@ const usualBuffer, maxBuffer = 1 << 20, 16 << 20
 func (s *site) readTraffic() {
 	a, rule := &s.notes, &s.template
 	s.regex, s.redirectTLS = a.boolean("use-regex", false), a.boolean("ssl-redirect", true)
-	s.rewrite, s.appRoot = readPath(a, "rewrite-target"), readPath(a, "app-root")
+	if s.appRoot = readPath(a, "app-root"); isURL(a.text("rewrite-target")) && httpguts.ValidHeaderFieldValue(a.text("rewrite-target")) {
+		s.rewrite = string(a.template("rewrite-target"))
+	} else {
+		s.rewrite = readPath(a, "rewrite-target")
+	}
+	rule.HashBy = a.template("upstream-hash-by")
+	if balance := a.text("load-balance"); balance != "" && balance != "round_robin" {
+		a.ignore("load-balance", "requests go round robin, or by upstream-hash-by")
+	}
+	s.readRewrites()
 	rule.RedirectToHTTPS = a.boolean("force-ssl-redirect", false)
 	rule.MaxBodyBytes = a.size("proxy-body-size")
 	if a.text("proxy-request-buffering") != "off" {
@@ -31,16 +40,21 @@ func (s *site) readTraffic() {
 	rule.Sticky, rule.Retry, rule.ErrorPages = readSticky(a), readRetry(a), readErrorPages(a, s.ingress.Namespace)
 	rule.Filters = routing.Filters{Redirect: readRedirect(a), CORS: readCORS(a),
 		RequestHeaders: readHeaders(a, "holt.dev/request-headers"), ResponseHeaders: readHeaders(a, "holt.dev/response-headers")}
-	if host := a.text("upstream-vhost"); strings.Contains(host, "$") || !httpguts.ValidHostHeader(host) {
-		a.ignore("upstream-vhost", "write a host name without variables")
+	if host := a.template("upstream-vhost"); !httpguts.ValidHostHeader(strings.NewReplacer("{", "", "}", "").Replace(string(host))) {
+		a.ignore("upstream-vhost", "write a host name")
+	} else if strings.ContainsAny(string(host), "${}") {
+		s.edits.RequestHeaders = append(s.edits.RequestHeaders, routing.HeaderEdit{Name: "Host", Value: host})
 	} else {
-		rule.Filters.RewriteHost = host
+		rule.Filters.RewriteHost = string(host)
 	}
-	if prefix := readPath(a, "x-forwarded-prefix"); prefix != "" {
+	if prefix := readPath(a, "x-forwarded-prefix"); strings.Contains(prefix, "$") {
+		s.edits.RequestHeaders = append(s.edits.RequestHeaders, routing.HeaderEdit{Name: "X-Forwarded-Prefix", Value: routing.Template(prefix)})
+	} else if prefix != "" {
 		rule.Filters.RequestHeaders.Set = append(rule.Filters.RequestHeaders.Set, routing.Header{Name: "X-Forwarded-Prefix", Value: prefix})
 	}
 	if target := a.text("mirror-target"); target != "" {
-		if backend, err := backendOf(strings.TrimSuffix(target, "$request_uri"), s.ingress.Namespace); err != nil || backend == nil {
+		backend, _ := backendOf(strings.TrimSuffix(target, "$request_uri"), s.ingress.Namespace)
+		if backend == nil || backend.Endpoints.Namespace != s.ingress.Namespace {
 			a.ignore("mirror-target", "name a Service of this namespace, as http://NAME.NAMESPACE.svc$request_uri")
 		} else {
 			rule.Filters.Mirrors = []routing.Mirror{{Backend: *backend, Fraction: 1}}
@@ -51,6 +65,28 @@ func (s *site) readTraffic() {
 		a.ignore(aliasAnnotation, "only the first "+strconv.Itoa(maxAliases)+" names count, so give the others rules")
 	} else if slices.ContainsFunc(names, func(host string) bool { return !isHostName(host) }) {
 		a.ignore(aliasAnnotation, "only plain host names in lower case count")
+	}
+}
+
+// readRewrites reads the annotations that ingress-nginx turns into the directives of the same names.
+func (s *site) readRewrites() {
+	a := &s.notes
+	from, to := a.text("proxy-redirect-from"), a.text("proxy-redirect-to")
+	for _, d := range [][2]string{{"proxy-redirect-from", from + " " + to}, {"proxy-cookie-path", a.text("proxy-cookie-path")},
+		{"proxy-cookie-domain", a.text("proxy-cookie-domain")}} {
+		name, args := d[0], strings.TrimSpace(d[1])
+		if first, _, _ := strings.Cut(args, " "); first == "" || first == "off" || first == "default" { // default replaces a name that no pod sees
+			continue
+		}
+		r := s.newReader()
+		directives := r.parse(strings.ReplaceAll(strings.TrimSuffix(name, "-from"), "-", "_") + " " + args + ";")
+		if r.err != nil || len(directives) != 1 || len(directives[0].Args) != 2 {
+			a.ignore(name, "give a text and its replacement")
+		} else if block := r.block(directives, ""); r.err != nil {
+			a.ignore(name, r.err.Error())
+		} else {
+			s.edits.Rewrites = append(s.edits.Rewrites, block.Rewrites...)
+		}
 	}
 }
 
@@ -82,7 +118,7 @@ func (s *site) readBackend(cas CAs) {
 func verifiesBackend(a *annotations) bool { return cmp.Or(a.text("proxy-ssl-verify"), "off") != "off" }
 
 func readPath(a *annotations, name string) string {
-	value := a.text(name)
+	value := string(a.template(name))
 	if value != "" && (!strings.ContainsAny(value[:1], "/$") || !httpguts.ValidHeaderFieldValue(value)) {
 		a.ignore(name, "write a path that begins with /")
 		return ""
@@ -93,10 +129,10 @@ func readPath(a *annotations, name string) string {
 func readRedirect(a *annotations) *routing.Redirect {
 	read := func(name string, status int) *routing.Redirect {
 		status = a.number(name+"-code", status, http.StatusMultipleChoices, http.StatusPermanentRedirect)
-		if url := a.text(name); !httpguts.ValidHeaderFieldValue(url) {
+		if url := a.template(name); !httpguts.ValidHeaderFieldValue(string(url)) {
 			a.ignore(name, "write the URL on one line")
 		} else if url != "" {
-			return &routing.Redirect{Status: status, URL: routing.Template(url)}
+			return &routing.Redirect{Status: status, URL: url}
 		}
 		return nil
 	}
@@ -124,7 +160,8 @@ func readCORS(a *annotations) *routing.CORS {
 func readSticky(a *annotations) *routing.Sticky {
 	sticky := &routing.Sticky{Name: cmp.Or(a.text("session-cookie-name"), "INGRESSCOOKIE"),
 		Path: a.text("session-cookie-path"), Domain: a.text("session-cookie-domain"), Secure: a.boolean("session-cookie-secure", false),
-		MaxAge: cmp.Or(a.seconds("session-cookie-max-age", 0), a.seconds("session-cookie-expires", 0))}
+		SpareOldBrowsers: a.boolean("session-cookie-conditional-samesite-none", false),
+		MaxAge:           cmp.Or(a.seconds("session-cookie-max-age", 0), a.seconds("session-cookie-expires", 0))}
 	switch mode := strings.ToLower(a.text("session-cookie-samesite")); mode {
 	case "":
 	case "lax", "strict", "none":

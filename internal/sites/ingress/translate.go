@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holt-project/holt/internal/contract/limits"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -19,6 +21,34 @@ const UsersKey = feed.UsersKey
 
 // CAs returns CAsOf a Secret.
 type CAs func(namespace, secret string) string
+
+// Lookup reads the objects that an Ingress names.
+type Lookup struct {
+	CAs CAs
+	// Service returns nil for a missing Service. Only that of AuthService decides about routes.
+	Service func(namespace, name string) *corev1.Service
+}
+
+// userMapSuffix ends the key of a Secret that has one entry for each user.
+const userMapSuffix = "/*"
+
+// Users returns the Secret's name and the htpasswd file of a key of routing.BasicAuth. The file is nil if it is missing.
+func Users(key string, secret func(namespace, name string) *corev1.Secret) (name string, file []byte) {
+	key, isMap := strings.CutSuffix(key, userMapSuffix)
+	namespace, name, _ := strings.Cut(key, "/")
+	s := secret(namespace, name)
+	if s == nil {
+		return name, nil
+	} else if !isMap {
+		return name, s.Data[UsersKey]
+	}
+	for _, user := range slices.Sorted(maps.Keys(s.Data)) {
+		if hash := s.Data[user]; limits.IsPasswordHash(hash) {
+			file = fmt.Appendf(file, "%s:%s\n", user, bytes.TrimSpace(hash))
+		}
+	}
+	return name, file
+}
 
 // CAsOf returns the trusted certificates of a Secret, which may be nil. A Secret with a revocation list gives no
 // certificates, because the list would not be checked.
@@ -41,7 +71,9 @@ func Secrets(in *networkingv1.Ingress) map[string]feed.Use {
 		}
 	}
 	protocol := strings.ToUpper(a.text("backend-protocol"))
-	use("auth-secret", feed.Users, a.text("auth-type") == "basic")
+	basic, isMap := a.text("auth-type") == "basic", a.text("auth-secret-type") == "auth-map"
+	use("auth-secret", feed.Users, basic && !isMap)
+	use("auth-secret", feed.UserMap, basic && isMap)
 	use("auth-tls-secret", feed.Authority, a.text("auth-tls-verify-client") != "off")
 	use("proxy-ssl-secret", feed.Certificate, protocol == "HTTPS" || protocol == "GRPCS")
 	use("proxy-ssl-secret", feed.Authority, verifiesBackend(&a))
@@ -50,15 +82,15 @@ func Secrets(in *networkingv1.Ingress) map[string]feed.Use {
 }
 
 // Check returns the first problems that an Ingress has by itself.
-func Check(in *networkingv1.Ingress, cas CAs) []Problem {
+func Check(in *networkingv1.Ingress, lookup Lookup) []Problem {
 	const limit = 20
-	problems := newSite(in, cas).notes.problems
+	problems := newSite(in, lookup).notes.problems
 	return problems[:min(len(problems), limit)]
 }
 
 // Rules returns the rules that an Ingress has by itself.
-func Rules(in *networkingv1.Ingress, cas CAs) (rules []*routing.Rule) {
-	s := newSite(in, cas)
+func Rules(in *networkingv1.Ingress, lookup Lookup) (rules []*routing.Rule) {
+	s := newSite(in, lookup)
 	for _, host := range slices.Sorted(maps.Keys(s.paths)) {
 		for _, p := range s.paths[host] {
 			rules = append(rules, p.rule)
@@ -110,8 +142,9 @@ type hostState struct {
 }
 
 // Translate merges the Ingresses, all of which are Holt's. In every conflict the older Ingress wins.
-func (t *Translator) Translate(all []*networkingv1.Ingress, cas CAs, others ...Claim) *Result {
-	t.updateSites(all, t.shared(cas))
+func (t *Translator) Translate(all []*networkingv1.Ingress, lookup Lookup, others ...Claim) *Result {
+	lookup.CAs = t.shared(lookup.CAs)
+	t.updateSites(all, lookup)
 	r := &Result{Problems: map[*networkingv1.Ingress][]Problem{}}
 	hosts := t.assignHosts(r, others)
 	r.HTTP = routing.Listener{Port: ports.HTTP, Protocol: routing.HTTP, Hosts: make([]routing.Host, 0, len(hosts))}
@@ -145,18 +178,18 @@ func (t *Translator) shared(cas CAs) CAs {
 	}
 }
 
-func (t *Translator) updateSites(all []*networkingv1.Ingress, cas CAs) {
+func (t *Translator) updateSites(all []*networkingv1.Ingress, lookup Lookup) {
 	missing := make(map[*networkingv1.Ingress]bool, len(all))
 	for _, in := range all {
 		missing[in] = true
 	}
-	t.sites = slices.DeleteFunc(t.sites, func(s *site) bool { return !missing[s.ingress] || s.outdated(cas) })
+	t.sites = slices.DeleteFunc(t.sites, func(s *site) bool { return !missing[s.ingress] || s.outdated(lookup) })
 	for _, s := range t.sites {
 		delete(missing, s.ingress)
 	}
 	for _, in := range slices.SortedFunc(maps.Keys(missing), compareAge) {
 		at, _ := slices.BinarySearchFunc(t.sites, in, func(s *site, in *networkingv1.Ingress) int { return compareAge(s.ingress, in) })
-		t.sites = slices.Insert(t.sites, at, newSite(in, cas))
+		t.sites = slices.Insert(t.sites, at, newSite(in, lookup))
 	}
 }
 

@@ -31,7 +31,7 @@ type RewriteType int
 const (
 	ReplaceFullPath RewriteType = iota
 	ReplacePrefix               // the part that Match.Path matched
-	ReplaceTemplate             // the whole path; $1 to $9 are the groups of a PathRegex, and "?" begins a query
+	ReplaceTemplate             // the whole path, as a Template; "?" begins a query, and a final "?" drops the request's query
 )
 
 // PathRewrite changes a path and keeps the query.
@@ -39,10 +39,6 @@ type PathRewrite struct {
 	Type  RewriteType
 	Value string
 }
-
-// Template is a text in which these variables of nginx are replaced: $scheme, $host, $http_host, $best_http_host,
-// $request_uri, $escaped_request_uri, $uri, $args, $is_args, $request_method and $remote_addr. Other text stays as it is.
-type Template string
 
 // Redirect answers with a Location. Empty parts are taken from the request.
 type Redirect struct {
@@ -88,10 +84,12 @@ type ExternalAuth struct {
 	Backend    *Backend
 	PathPrefix string
 
-	RequestHeaders  []string // sent besides Authorization; "*" is all
-	ResponseHeaders []string // copied from the answer into the request; a client cannot send these itself
-	MaxBodyBytes    int      // if set, the body is sent too, and a larger body gets 413
-	SignIn          Template // where a client goes after 401; "rd" with the request's URL is added if it is missing
+	RequestHeaders  []string     // sent besides Authorization; "*" is all
+	ResponseHeaders []string     // copied from the answer into the request; a client cannot send these itself
+	MaxBodyBytes    int          // if set, the body is sent too, and a larger body gets 413
+	SignIn          Template     // where a client goes after 401; SignInParameter with the request's URL is added if it is missing
+	SignInParameter string       // "" is "rd"
+	Edits           []HeaderEdit // of the request to the server
 }
 
 // ErrorPages replaces answers with a backend's pages. The backend gets "GET /" with the headers X-Code, X-Format,

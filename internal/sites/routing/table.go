@@ -66,13 +66,16 @@ type Host struct {
 // Rule says what happens to the requests that it matches. A rule with an invalid regular expression matches nothing. A
 // rule with another invalid setting, such as a line break in a header, answers 500.
 //
-// The order is: source ranges, RedirectToHTTPS, CORS preflight, body limit, authentication, Status, the other filters.
+// The order is: the steps of Snippets, source ranges, RedirectToHTTPS, CORS preflight, Limits, body limit, authentication,
+// Status, the other filters.
 type Rule struct {
 	Source Source
 	Match  Match
 	// Status, if set, is the answer. Clients of gRPC get the corresponding gRPC status.
 	Status  int
 	Filters Filters
+	// Snippets begin with the outermost block. The proxy compiles a pointer once.
+	Snippets []*Snippet
 	// Backends share the requests by weight. Without a backend of positive weight or a redirect, the answer is 500.
 	Backends []Backend
 
@@ -86,6 +89,9 @@ type Rule struct {
 	BufferBodyBytes int64
 	BasicAuth       *BasicAuth
 	ExternalAuth    *ExternalAuth
+	SatisfyAny      bool // clients of AllowSources need no authentication, and other clients need only authentication
+	Limits          *Limits
+	HashBy          Template // requests with the same result go to the same endpoint, on all nodes
 	Timeouts        Timeouts
 	Retry           *Retry
 	Sticky          *Sticky
@@ -116,6 +122,7 @@ type Match struct {
 	// Path is compared with the request's decoded path, after dot segments are resolved and slashes are merged.
 	// The proxy decodes Path too, unless it is a regular expression.
 	Path    string
+	Except  string // RE2; a PathRegex leaves out the paths that this matches
 	Method  string
 	Headers []ValueMatch
 	Query   []ValueMatch
@@ -126,6 +133,14 @@ type Match struct {
 type ValueMatch struct {
 	Name, Value string
 	Regex       bool // Value is RE2; the translator adds anchors
+}
+
+// Limits bound what one client may ask of all rules of a Source, on one node. Further requests get 503.
+type Limits struct {
+	PerSecond, PerMinute int // requests
+	BurstFactor          int // a client may be ahead of a rate by this multiple of it
+	InFlight             int
+	Exempt               []netip.Prefix
 }
 
 // Timeouts end a request with 504.
@@ -156,4 +171,6 @@ type Sticky struct {
 	Domain   string
 	SameSite string // "", "Lax", "Strict" or "None"
 	Secure   bool   // also without TLS
+	// SpareOldBrowsers omits SameSite=None for the browsers that would reject such a cookie.
+	SpareOldBrowsers bool
 }

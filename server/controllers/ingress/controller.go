@@ -81,6 +81,12 @@ func New(others ...HostClaims) controllers.Controller {
 				}
 				return []fsm.Key{statusKey}
 			},
+			"services": func(_ fsm.View, o *fsm.Object) []fsm.Key {
+				if o.Value.GetAnnotations()[ingress.AllowAuthAnnotation] == "" {
+					return nil
+				}
+				return []fsm.Key{problemsKey}
+			},
 			"configmaps": func(_ fsm.View, o *fsm.Object) []fsm.Key {
 				if o.Key != sitefeed.SettingsKey {
 					return nil

@@ -94,8 +94,8 @@ func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule, seen map[routing
 		}
 	}
 	if a := rule.BasicAuth; a != nil {
-		namespace, name, _ := strings.Cut(a.Users, "/")
-		if s := sitefeed.Secret(v, namespace, name); s == nil || len(s.Data[ingress.UsersKey]) == 0 {
+		name, file := ingress.Users(a.Users, func(namespace, name string) *corev1.Secret { return sitefeed.Secret(v, namespace, name) })
+		if len(file) == 0 {
 			e.Add("routes", "the Secret %s has no users: create it with an htpasswd file under the key %s", name, ingress.UsersKey)
 		}
 	}

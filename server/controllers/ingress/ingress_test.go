@@ -67,7 +67,7 @@ func TestStatus(t *testing.T) {
 	for i, report := range []string{listening, `{"ports":[80]}`, `{"ports":[80,443],"leaving":true}`, "", "{"} {
 		c.Put(node(i+1, report))
 	}
-	c.Create(ingresstest.New("plain", "default a"), ingresstest.New("secure", "Prefix h/ a", "tls s h", "limit-rps: 1"))
+	c.Create(ingresstest.New("plain", "default a"), ingresstest.New("secure", "Prefix h/ a", "tls s h", "limit-rate: 1"))
 	expect("plain", "192.0.2.1", "192.0.2.2")
 	expect("secure", "192.0.2.1")
 	ct.Edit(c, "n1", func(n *corev1.Node) { n.Spec.Unschedulable = true })
@@ -78,7 +78,7 @@ func TestStatus(t *testing.T) {
 	ct.Edit(c, "plain", func(in *networkingv1.Ingress) { in.Spec.IngressClassName = ptr.To("nginx") })
 	expect("plain")
 	c.Idle(loop)
-	if events := ct.List[*corev1.Event](c); len(events) != 1 || events[0].Count > 1 || !strings.Contains(events[0].Message, "limit-rps") {
+	if events := ct.List[*corev1.Event](c); len(events) != 1 || events[0].Count > 1 || !strings.Contains(events[0].Message, "limit-rate") {
 		t.Errorf("%v", events)
 	}
 
@@ -109,10 +109,10 @@ func TestExplain(t *testing.T) {
 	annotate := func(annotations map[string]string) {
 		ct.Edit(c, "i", func(in *networkingv1.Ingress) { in.Annotations = annotations })
 	}
-	c.Create(ingresstest.New("i", "Prefix h.example/ a", "tls s h.example", "limit-rps: 1"))
+	c.Create(ingresstest.New("i", "Prefix h.example/ a", "tls s h.example", "limit-rate: 1"))
 	expect("has no class")
 	c.Create(NewClass(true))
-	expect("limit-rps", "Service a does not exist", "no ready node", "Secret s does not exist")
+	expect("limit-rate", "Service a does not exist", "no ready node", "Secret s does not exist")
 
 	meta := metav1.ObjectMeta{Namespace: "default", Name: "a", Labels: map[string]string{discoveryv1.LabelServiceName: "a"}}
 	c.Create(&corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: "None", Ports: []corev1.ServicePort{{Port: 8080}}}})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -112,6 +113,41 @@ func TestNoSiteGetsASecretOfTheCluster(t *testing.T) {
 		f.Put(ingresstest.New("kube-system/i", "class holt", "Prefix h/ a", fmt.Sprintf("tls %s h", name), "auth-tls-secret: "+name))
 		if got := f.keys("secrets", "kube-system", name); got != "nothing" || sitefeed.Secret(f.Store.View(), "kube-system", name) != nil {
 			t.Errorf("%s is readable, and nodes get %s", name, got)
+		}
+	}
+}
+
+func TestNodesGetOnlyTheHashesOfAUserMap(t *testing.T) {
+	f, secret := newFixture(t), crowdedSecret("default", "s")
+	secret.Data["ann"] = []byte("$apr1$salt$hash\n")
+	f.Put(secret)
+	f.Put(ingresstest.New("i", "class holt", "auth-type: basic", "auth-secret: s", "auth-secret-type: auth-map"))
+	if got := f.keys("secrets", "default", "s"); got != "ann" {
+		t.Errorf("nodes get %q", got)
+	}
+}
+
+func TestNodesGetTheServiceOfAnAuthURL(t *testing.T) {
+	f, key := newFixture(t), fsm.Key{Resource: "services", Namespace: "sso", Name: "login"}
+	f.Put(ingresstest.New("i", "class holt", "auth-url: http://login.sso.svc/"))
+	f.Put(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "sso", Name: "login", Annotations: map[string]string{ingress.AllowAuthAnnotation: "*"}},
+		Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 80}}}})
+	if got := string(f.feed.Line(key)); !strings.Contains(got, ingress.AllowAuthAnnotation) {
+		t.Errorf("nodes get %q", got)
+	}
+}
+
+// Agents of v0.2.0 close an Ingress that has an unknown annotation of holt.dev with the word snippet.
+func TestOldAgentsCloseWhatAServerSnippetGuards(t *testing.T) {
+	f, closing := newFixture(t), regexp.MustCompile(`"holt.dev/[a-z-]*snippet":"true"`)
+	f.Put(ingresstest.New("same", "class holt", "Prefix h/b a"))
+	f.Put(ingresstest.New("elsewhere", "class holt", "Prefix g/ a"))
+	for _, c := range [][2]string{{"location /b/admin { deny all; }", "same"}, {"add_header A b;", ""}, {"if ($arg_a) { return 403; }", "same"}} {
+		f.Put(ingresstest.New("i", "class holt", "Prefix h/ a", "server-snippet: "+c[0]))
+		for _, name := range []string{"same", "elsewhere"} {
+			if line := f.feed.Line(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: name}); closing.Match(line) != (name == c[1]) {
+				t.Errorf("%s: nodes get %s", c[0], line)
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package sitefeed
 
 import (
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/fsm"
@@ -8,11 +9,19 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
-// IngressSource selects Holt's own Ingresses and the Secrets that they name.
+// IngressSource selects Holt's own Ingresses, their Secrets, and the Services of other namespaces that their auth-url names.
 func IngressSource() Source {
 	return Source{Resources: []string{ingress.Resource, ingress.ClassResource}, Select: func(v fsm.View, add Add) {
-		for _, in := range Ingresses(v) {
-			add(fsm.Key{Resource: ingress.Resource, Namespace: in.Namespace, Name: in.Name}, feed.Whole)
+		all := Ingresses(v)
+		guarded := ingress.Guarded(all)
+		for _, in := range all {
+			key := fsm.Key{Resource: ingress.Resource, Namespace: in.Namespace, Name: in.Name}
+			if add(key, feed.Whole); guarded[in] {
+				add(key, feed.Guarded)
+			}
+			if name, ok := ingress.AuthService(in); ok {
+				add(fsm.Key{Resource: "services", Namespace: name.Namespace, Name: name.Name}, feed.Whole)
+			}
 			for name, use := range ingress.Secrets(in) {
 				add(fsm.Key{Resource: "secrets", Namespace: in.Namespace, Name: name}, use)
 			}
@@ -44,7 +53,12 @@ func Ingresses(v fsm.View) []*networkingv1.Ingress {
 // IngressTLS returns the entries under spec.tls of the Ingresses that Holt serves.
 func IngressTLS(v fsm.View) []ingress.TLS { return ingress.TLSOf(Ingresses(v)) }
 
-// CAs reads trusted certificates from the view's Secrets.
-func CAs(v fsm.View) ingress.CAs {
-	return func(namespace, name string) string { return ingress.CAsOf(Secret(v, namespace, name)) }
+// CAs reads the view's trusted certificates and Services for a translation.
+func CAs(v fsm.View) ingress.Lookup {
+	return ingress.Lookup{
+		CAs: func(namespace, name string) string { return ingress.CAsOf(Secret(v, namespace, name)) },
+		Service: func(namespace, name string) *corev1.Service {
+			return get[*corev1.Service](v, fsm.Key{Resource: "services", Namespace: namespace, Name: name})
+		},
+	}
 }

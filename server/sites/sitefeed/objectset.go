@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
 type digest = [sha256.Size]byte
@@ -132,7 +133,9 @@ func trimmed(stored fsm.Value, use feed.Use) fsm.Value {
 	delete(annotations, corev1.LastAppliedConfigAnnotation)
 	obj.SetAnnotations(annotations)
 	if in, ok := obj.(*networkingv1.Ingress); ok { // a node that leaves changes the status of every Ingress
-		in.Status, in.ResourceVersion = networkingv1.IngressStatus{}, ""
+		if in.Status, in.ResourceVersion = (networkingv1.IngressStatus{}), ""; use&feed.Guarded != 0 {
+			metav1.SetMetaDataAnnotation(&in.ObjectMeta, ingress.GuardedAnnotation, "true")
+		}
 	}
 	return obj
 }

@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/limits"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/server/protected"
 )
@@ -32,10 +33,10 @@ func Secret(v fsm.View, namespace, name string) *corev1.Secret {
 }
 
 // usedKeys returns the part of the data that agents read.
-func usedKeys[V any](data map[string]V, use feed.Use) map[string]V {
+func usedKeys[V string | []byte](data map[string]V, use feed.Use) map[string]V {
 	used := map[string]V{}
 	for key, value := range data {
-		if use.Reads(key) {
+		if use.Reads(key) || use&feed.UserMap != 0 && limits.IsPasswordHash([]byte(value)) {
 			used[key] = value
 		}
 	}

@@ -1,0 +1,60 @@
+package ingress
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// AllowAuthAnnotation is on a Service. It lists the other namespaces whose auth-url may name the Service, or is "*" for all.
+const AllowAuthAnnotation = "holt.dev/allow-auth-url"
+
+// AuthService returns the Service of another namespace that an Ingress's auth-url names.
+func AuthService(in *networkingv1.Ingress) (name types.NamespacedName, ok bool) {
+	target := strings.TrimSpace(in.Annotations[nginxPrefix+"auth-url"])
+	if target == "" {
+		return name, false
+	}
+	b, _ := backendOf(target, in.Namespace) // readExternalAuth reports the error
+	if b == nil || b.Endpoints.Namespace == in.Namespace {
+		return name, false
+	}
+	return types.NamespacedName{Namespace: b.Endpoints.Namespace, Name: b.Endpoints.Service}, true
+}
+
+// authRefusal says why the Ingress's auth-url may not ask a Service of another namespace, or returns "".
+func authRefusal(in *networkingv1.Ingress, lookup Lookup) string {
+	name, ok := AuthService(in)
+	if !ok {
+		return ""
+	}
+	service := lookup.Service(name.Namespace, name.Name)
+	switch {
+	case service == nil || !listsNamespace(service.Annotations[AllowAuthAnnotation], in.Namespace):
+		return fmt.Sprintf("the Service %s of another namespace must exist and allow it: kubectl annotate service -n %s %s %s=%s",
+			name, name.Namespace, name.Name, AllowAuthAnnotation, in.Namespace)
+	case service.Spec.Type == corev1.ServiceTypeExternalName:
+		return fmt.Sprintf("the Service %s is an ExternalName, so write the URL of its host", name)
+	}
+	return ""
+}
+
+// checkShortName warns of a URL whose host is the NAME.NAMESPACE of a Service. That form counts as a domain, or else the
+// namespace dev could answer for the hosts below .dev.
+func (s *site) checkShortName(target string, lookup Lookup) {
+	u, _ := url.Parse(target) // backendOf has parsed it
+	if name, namespace, _ := strings.Cut(u.Hostname(), "."); lookup.Service(namespace, name) != nil {
+		s.notes.problems = append(s.notes.problems, Problem{AddressRefused,
+			fmt.Sprintf("the auth-url's host %s is looked up outside the cluster: for the Service, write %[1]s.svc", u.Hostname())})
+	}
+}
+
+func listsNamespace(value, namespace string) bool {
+	names := list(value)
+	return slices.Contains(names, "*") || slices.Contains(names, namespace)
+}

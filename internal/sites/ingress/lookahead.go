@@ -1,0 +1,80 @@
+package ingress
+
+import (
+	"regexp"
+	"regexp/syntax"
+	"strings"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+// regexMatch anchors a path as ingress-nginx does. RE2 has no lookahead, so a (?!...) after plain text becomes an exception.
+func regexMatch(text string) (routing.Match, error) {
+	m := routing.Match{PathType: routing.PathRegex, Path: "(?i)^(?:" + text + ")"}
+	_, err := regexp.Compile(m.Path)
+	before, rest, found := strings.Cut(text, "(?!")
+	if err == nil || !found {
+		return m, err
+	}
+	end := closingParenthesis(rest)
+	if end < 0 {
+		return m, err
+	}
+	const marker = "holt_lookahead"
+	marked, markedErr := syntax.Parse(before+"(?P<"+marker+">)"+rest[end+1:], syntax.Perl)
+	if markedErr != nil || strings.Contains(text, marker) {
+		return m, err
+	}
+	var prefix []rune
+	if reached, _ := literalsBefore(marked, marker, &prefix); !reached {
+		return m, err
+	}
+	// The groups of the lookahead capture nothing, but they have their numbers.
+	ahead, aheadErr := regexp.Compile(rest[:end])
+	if aheadErr != nil {
+		return m, err
+	}
+	m.Path = "(?i)^(?:" + before + "(?:" + strings.Repeat("()", ahead.NumSubexp()) + ")" + rest[end+1:] + ")"
+	m.Except = "(?i)^" + regexp.QuoteMeta(string(prefix)) + "(?:" + rest[:end] + ")"
+	return m, nil
+}
+
+// closingParenthesis returns the index of the first parenthesis that the text has not opened itself, or -1.
+func closingParenthesis(text string) int {
+	depth, inClass := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '[' || c == ']':
+			inClass = c == '['
+		case inClass:
+		case c == '(':
+			depth++
+		case c == ')' && depth == 0:
+			return i
+		case c == ')':
+			depth--
+		}
+	}
+	return -1
+}
+
+// literalsBefore collects the text before a named group. It stops at that group, or at anything but plain text.
+func literalsBefore(re *syntax.Regexp, group string, text *[]rune) (reached, plain bool) {
+	switch {
+	case re.Op == syntax.OpCapture && re.Name == group:
+		return true, true
+	case re.Op == syntax.OpLiteral:
+		*text = append(*text, re.Rune...)
+		return false, true
+	case re.Op == syntax.OpConcat, re.Op == syntax.OpCapture:
+		for _, part := range re.Sub {
+			if reached, plain = literalsBefore(part, group, text); reached || !plain {
+				break
+			}
+		}
+		return reached, plain
+	}
+	return false, re.Op == syntax.OpBeginText
+}

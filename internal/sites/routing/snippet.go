@@ -1,0 +1,63 @@
+package routing
+
+// Snippet is a block of nginx's configuration that edits headers or answers by itself.
+//
+// The Steps of a rule's snippets run in their order, before every check of access. The edits of all entered blocks apply,
+// the outermost first. Only the innermost block with an Append edit appends, as with nginx's add_header.
+type Snippet struct {
+	Steps           []Step
+	RequestHeaders  []HeaderEdit // applied after authentication
+	ResponseHeaders []HeaderEdit
+	Rewrites        []AnswerRewrite
+}
+
+// Step answers or enters a block, if its condition holds. A block replaces the block of an earlier step.
+type Step struct {
+	If     *Condition // nil always holds
+	Answer *Answer
+	Then   *Snippet
+}
+
+// Condition tests a variable. $uri is the path that Match sees.
+type Condition struct {
+	Variable string   // without its "$"
+	OneOf    []string // if nil, Pattern is used
+	Pattern  string   // RE2; its groups replace those of the path
+	Not      bool
+}
+
+// StatusNoAnswer is nginx's status for closing the connection.
+const StatusNoAnswer = 444
+
+// Answer is a fixed answer. An error without a Body gets the proxy's usual text.
+type Answer struct {
+	Status      int
+	Location    Template
+	KeepQuery   bool // the request's query is appended to Location
+	Body        Template
+	ContentType string
+}
+
+// HeaderEdit replaces a header. Edits of Content-Length and hop-by-hop headers are ignored.
+type HeaderEdit struct {
+	Name     string   // with a final "*", it removes all headers of an answer that begin so
+	Value    Template // an empty result removes the header
+	Append   bool     // keep the other values of an answer
+	Statuses []int    // of the answers to edit; nil is all
+}
+
+// AnswerPart is a part of a backend's answer.
+type AnswerPart int
+
+// The parts that an AnswerRewrite changes.
+const (
+	RedirectTarget AnswerPart = iota // the beginning of the URL in Location and Refresh
+	CookiePath                       // the beginning of the attribute
+	CookieDomain                     // the whole attribute, in any case, and with or without a leading dot
+)
+
+// AnswerRewrite replaces a text in a backend's answer. For each part, the first rewrite that matches counts.
+type AnswerRewrite struct {
+	Part     AnswerPart
+	From, To Template
+}
