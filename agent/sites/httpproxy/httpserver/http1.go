@@ -158,58 +158,57 @@ func (c *http1Conn) readRequest() (*http.Request, int) {
 		return nil, http.StatusRequestTimeout
 	case err == nil && r.ProtoMajor != 1:
 		return nil, http.StatusHTTPVersionNotSupported
-	case err != nil || !unambiguous(head, r):
+	case err != nil || !c.reviewHead(head, r):
 		return nil, http.StatusBadRequest
 	}
-	c.restoreHeaders(head, r.Header)
 	return r, 0
 }
 
-// restoreHeaders undoes what net/http does to headers. It respells names, and adds Cache-Control to "Pragma: no-cache".
-func (c *http1Conn) restoreHeaders(head []byte, h http.Header) {
+// reviewHead refuses what net/http repairs, because a load balancer in front may have repaired it differently: bare line
+// feeds, folded lines, spaces in names, and two statements of the body's length. In the same pass it undoes what net/http
+// changes: the spelling of names, and the Cache-Control that it adds to "Pragma: no-cache".
+func (c *http1Conn) reviewHead(head []byte, r *http.Request) (unambiguous bool) {
+	var lengths, encodings, cacheControls int
 	c.spellings = nil
-	addedCacheControl := h["Pragma"] != nil
-	for line := range bytes.Lines(head[bytes.IndexByte(head, '\n')+1:]) {
-		name := line[:max(0, bytes.IndexByte(line, ':'))]
-		addedCacheControl = addedCacheControl && !bytes.EqualFold(name, []byte("Cache-Control"))
-		for i := 1; i < len(name); i++ {
-			if name[i]-'A' <= 'Z'-'A' && name[i-1] != '-' && len(c.spellings) < maxSpellings {
-				c.spellings = append(c.spellings, string(name))
-				break
-			}
-		}
-	}
-	if addedCacheControl {
-		delete(h, "Cache-Control")
-	}
-}
-
-// unambiguous refuses what net/http repairs, because a load balancer in front may have repaired it differently: bare line
-// feeds, folded lines, spaces in names, and two statements of the body's length.
-func unambiguous(head []byte, r *http.Request) bool {
-	var lengths, encodings int
-	for line := range bytes.Lines(head) {
-		if !bytes.HasSuffix(line, []byte("\r\n")) || line[0] == ' ' || line[0] == '\t' {
+	for start, rest := true, head; len(rest) > 0; start = false {
+		end := bytes.IndexByte(rest, '\n')
+		if end < 1 || rest[end-1] != '\r' || rest[0] == ' ' || rest[0] == '\t' {
 			return false
 		}
-		has := func(name string) bool {
-			return len(line) > len(name) && bytes.EqualFold(line[:len(name)], []byte(name))
-		}
-		if has("content-length:") {
+		name := rest[:max(0, bytes.IndexByte(rest[:end], ':'))]
+		is := func(other string) bool { return len(name) == len(other) && bytes.EqualFold(name, []byte(other)) }
+		switch rest = rest[end+1:]; {
+		case start:
+		case is("content-length"):
 			lengths++
-		} else if has("transfer-encoding:") {
+		case is("transfer-encoding"):
 			encodings++
+		case is("cache-control"):
+			cacheControls++
+		case hasInnerCapital(name) && len(c.spellings) < maxSpellings:
+			c.spellings = append(c.spellings, string(name))
 		}
 	}
 	for name := range r.Header {
 		if !httpguts.ValidHeaderFieldName(name) {
 			return false
+		} else if name == "Cache-Control" && cacheControls == 0 {
+			delete(r.Header, name)
 		}
 	}
 	if r.ProtoMinor == 0 {
 		return lengths <= 1 && encodings == 0
 	}
 	return lengths+encodings <= 1 && r.Host != ""
+}
+
+func hasInnerCapital(name []byte) bool {
+	for i := 1; i < len(name); i++ {
+		if 'A' <= name[i] && name[i] <= 'Z' && name[i-1] != '-' {
+			return true
+		}
+	}
+	return false
 }
 
 // endBody notes that the request is read, so the watcher may use the reader.
