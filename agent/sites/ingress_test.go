@@ -151,6 +151,7 @@ func TestServerSnippetsStayInTheirNamespace(t *testing.T) {
 	runCases(t, []ingressCase{
 		{shared + " & i; Prefix h/b b" + denies + " & j; Prefix h/c c", "h/?x=1 -> 200 other/a", "h/b?x=1 -> 403", "h/c?x=1 -> 403", "h/c -> 200 c"},
 		{"other/i; Prefix h/ a & i; Prefix h/b b; server-snippet: location / { deny all;}", "h/ -> 200 other/a"},
+		{shared + "; Exact h/login a & i; Prefix h/b b; server-snippet: location = /login { return 302 https://g;}", "h/login -> 200 other/a"},
 		{"i; default a; server-snippet: location /admin { deny all;}", "h/admin -> 403", "h/ -> 200 a"},
 		{"i; Prefix h/ a; server-snippet: if ($arg_y) { return 410;} & j; Prefix h/b b" + denies, "h/b?x=1 -> 403", "h/b?y=1 -> 410"},
 		{"i; Prefix h/ secure; ssl-passthrough: true" + denies, "https://h/ -> 503"},

@@ -235,11 +235,12 @@ func (r *request) authenticateAndForward(ctx context.Context, rule *rule) {
 	switch {
 	case spec.MaxBodyBytes > 0 && r.in.ContentLength > spec.MaxBodyBytes:
 		r.fail(errBodyTooLarge)
+	case rule.snippets != nil && !editRequest(r, beforeAuth):
 	case spec.BasicAuth != nil && !trusted && !checkPassword(ctx, r, spec.BasicAuth):
 	case spec.ExternalAuth != nil && !trusted && !checkExternally(ctx, r, spec.ExternalAuth):
 	case spec.Status != 0:
 		r.refuse(spec.Status, "")
-	case rule.snippets != nil && !editRequest(r):
+	case rule.snippets != nil && !editRequest(r, afterAuth):
 	case rule.filters.apply(r):
 		r.forward(ctx, rule)
 	}

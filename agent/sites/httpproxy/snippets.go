@@ -44,6 +44,7 @@ func (r *request) snippetState() *snippetState {
 func compileSnippet(spec *routing.Snippet) *snippet {
 	var c ruleCompiler
 	s := &snippet{spec: spec}
+	c.edits(spec.InputHeaders)
 	c.edits(spec.RequestHeaders)
 	c.edits(spec.ResponseHeaders)
 	for _, rewrite := range spec.Rewrites {
@@ -164,10 +165,13 @@ func withParameters(url, parameters string) string {
 	return url + "?" + parameters
 }
 
+func beforeAuth(s *routing.Snippet) []routing.HeaderEdit { return s.InputHeaders }
+func afterAuth(s *routing.Snippet) []routing.HeaderEdit  { return s.RequestHeaders }
+
 // editRequest returns false if it has refused the request.
-func editRequest(r *request) bool {
+func editRequest(r *request, edits func(*routing.Snippet) []routing.HeaderEdit) bool {
 	for _, s := range r.snippets.entered {
-		if !r.out.edit(r, s.RequestHeaders) {
+		if !r.out.edit(r, edits(s)) {
 			r.refuse(http.StatusBadRequest, "The headers are not valid after the route's changes.")
 			return false
 		}

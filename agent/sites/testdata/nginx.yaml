@@ -249,6 +249,19 @@
     location / { HEADERS auth_request /_auth; SNIPPET proxy_pass http://app; }
   requests: ["401 / | X-Name: root", "200 /a?b | Cookie: session=1 | X-Name: root"]
 
+- name: input headers are cleared before the login
+  annotations:
+    auth-url: http://login/check
+    auth-response-headers: X-User
+    configuration-snippet: more_clear_input_headers X-User X-Extra;
+  server: |
+    location = /_auth { internal; proxy_pass http://login/check; }
+    location / {
+      HEADERS auth_request /_auth; auth_request_set $header0 $upstream_http_x_user; proxy_set_header X-User $header0;
+      SNIPPET proxy_pass http://app;
+    }
+  requests: ["200 / | Cookie: session=1 | X-User: root | X-Extra: forged"]
+
 # The bucket takes a minute for each request, so the pace of the test does not count.
 - name: a rate limit
   paths: [Prefix / app, Prefix /b other]

@@ -226,7 +226,7 @@ func (r *snippetReader) moreEdits(d nginxconf.Directive) (edits []routing.Header
 func (r *snippetReader) editRequests(s *routing.Snippet, d nginxconf.Directive) bool {
 	switch {
 	case d.Name == "more_set_input_headers", d.Name == "more_clear_input_headers":
-		s.RequestHeaders = append(s.RequestHeaders, r.moreEdits(d)...)
+		s.InputHeaders = append(s.InputHeaders, r.moreEdits(d)...)
 	case d.Name != "proxy_set_header" && d.Name != "grpc_set_header", len(d.Args) != 2:
 		return false
 	case r.grpc == (d.Name == "grpc_set_header") && !slices.Contains(transportHeaders, strings.ToLower(d.Args[0])):

@@ -113,9 +113,9 @@ func (p path) rank(hostHasRegex bool) int {
 	return len(p.text)
 }
 
-// mergePaths returns a host's paths in the order of precedence, and the canaries of these paths. Locations win a tie.
+// mergePaths returns a host's paths in the order of precedence, and the canaries of these paths.
+// A location wins a tie, unless the path is an older one of another namespace.
 func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, canaries map[pathKey]path) {
-	paths = locations
 	taken := map[pathKey]*site{}
 	var trials []path
 	for _, s := range m.sites {
@@ -131,6 +131,16 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 			}
 		}
 	}
+	locations = slices.DeleteFunc(locations, func(p path) bool {
+		other := taken[p.key()]
+		lost := other != nil && other.ingress.Namespace != p.site.ingress.Namespace && compareAge(other.ingress, p.site.ingress) < 0
+		if lost {
+			m.problem(p.site, PathNotServed, "%s%s is served by the older Ingress %s/%s: remove the location from the server-snippet",
+				host, p.text, other.ingress.Namespace, other.ingress.Name)
+		}
+		return lost
+	})
+	paths = append(locations, paths...)
 	for _, p := range trials {
 		if main := taken[p.key()]; main == nil || main.ingress.Namespace != p.site.ingress.Namespace || canaries[p.key()].site != nil {
 			m.problem(p.site, PathNotServed, "the canary of %s%s needs an Ingress of this namespace with the same path and no other canary", host, p.text)

@@ -42,7 +42,7 @@ func (s *site) readSnippets() {
 		s.notes.refuse("ssl-passthrough", "it would bypass the snippets, so move these into the backend")
 	}
 	own.RequestHeaders, own.Rewrites = slices.Concat(s.edits.RequestHeaders, own.RequestHeaders), slices.Concat(own.Rewrites, s.edits.Rewrites)
-	if len(own.Steps)+len(own.RequestHeaders)+len(own.ResponseHeaders)+len(own.Rewrites) > 0 {
+	if len(own.Steps)+len(own.InputHeaders)+len(own.RequestHeaders)+len(own.ResponseHeaders)+len(own.Rewrites) > 0 {
 		s.template.Snippets = append(s.template.Snippets, own)
 	}
 }
@@ -67,11 +67,12 @@ func (s *site) readAuthSnippet() {
 			r.unknown(d)
 		}
 	}
+	edits := slices.Concat(block.InputHeaders, block.RequestHeaders)
 	switch auth := s.template.ExternalAuth; {
 	case !s.accept(name, r):
 	case auth != nil:
-		auth.Edits = append(auth.Edits, block.RequestHeaders...)
-	case block.RequestHeaders != nil:
+		auth.Edits = append(auth.Edits, edits...)
+	case edits != nil:
 		s.notes.refuse(name, "name the server that gets these headers in auth-url")
 	}
 }

@@ -78,6 +78,8 @@ func TestTheRefusalOfAnAuthServiceNamesItsAnnotation(t *testing.T) {
 		{"http://login.sso.svc/", nil, "kubectl annotate service -n sso login holt.dev/allow-auth-url=default"},
 		{"http://login.sso.svc/", &corev1.Service{}, "kubectl annotate service -n sso login holt.dev/allow-auth-url=default"},
 		{"http://login.sso.svc/", &corev1.Service{ObjectMeta: allowing, Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName}}, "ExternalName"},
+		{"http://login.sso.svc/", &corev1.Service{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{AllowAuthAnnotation: "shop"}}},
+			"add default to its annotation holt.dev/allow-auth-url"},
 		{"http://login.sso/", &corev1.Service{ObjectMeta: allowing}, "write login.sso.svc"},
 	} {
 		in, lookup := ingresstest.New("i", "Prefix h/ a", "auth-url: "+c.url), Lookup{Service: func(_, _ string) *corev1.Service { return c.service }}
@@ -127,7 +129,7 @@ func FuzzSnippet(f *testing.F) {
 }
 
 func checkSnippet(t *testing.T, s *routing.Snippet) {
-	for _, e := range slices.Concat(s.RequestHeaders, s.ResponseHeaders) {
+	for _, e := range slices.Concat(s.InputHeaders, s.RequestHeaders, s.ResponseHeaders) {
 		if !httpguts.ValidHeaderFieldName(e.Name) || !httpguts.ValidHeaderFieldValue(string(e.Value)) {
 			t.Errorf("the header %q", e.Name)
 		}

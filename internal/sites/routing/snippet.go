@@ -6,7 +6,8 @@ package routing
 // the outermost first. Only the innermost block with an Append edit appends, as with nginx's add_header.
 type Snippet struct {
 	Steps           []Step
-	RequestHeaders  []HeaderEdit // applied after authentication
+	InputHeaders    []HeaderEdit // of the request, before authentication
+	RequestHeaders  []HeaderEdit // after authentication
 	ResponseHeaders []HeaderEdit
 	Rewrites        []AnswerRewrite
 }
