@@ -32,6 +32,10 @@ func (p *podFiles) volumeMounts(pod *corev1.Pod, c *corev1.Container, volumes ma
 		if !ok {
 			return nil, fmt.Errorf("volume %q is not in the pod", m.Name)
 		}
+		// An earlier release may have stored such a pod.
+		if r := m.RecursiveReadOnly; r != nil && *r != corev1.RecursiveReadOnlyDisabled && !m.ReadOnly && !readOnlyVolume(pod, m.Name) {
+			return nil, fmt.Errorf("volume %q requested recursive read-only mode, but it is not read-only: set readOnly, or remove recursiveReadOnly", m.Name)
+		}
 		sub, err := subPathOf(m, env)
 		if err != nil {
 			return nil, err
