@@ -52,6 +52,8 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 			admission.DefaultIngressClass(),
 		},
 		Completing: []admission.Step{
+			admission.CompletePod(),
+			admission.VolumePhaseTime(time.Now),
 			admission.Certificates(authz, time.Now),
 			admission.DeviceAdministration(),
 			admission.NewServiceAllocator(cfg.serviceCIDRs(), admission.DefaultNodePorts, store, log).Step,

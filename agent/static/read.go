@@ -114,6 +114,7 @@ func complete(pod *corev1.Pod, data []byte, path, node string) {
 	pod.OwnerReferences, pod.ResourceVersion, pod.CreationTimestamp, pod.DeletionTimestamp = nil, "", metav1.Time{}, nil
 	pod.Status = corev1.PodStatus{Phase: corev1.PodPending}
 	podrules.DefaultPod(&pod.Spec)
+	podrules.DefaultPodResources(&pod.Spec)
 }
 
 // check repeats the parts of the API's validation on which the node depends.

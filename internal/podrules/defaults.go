@@ -1,7 +1,8 @@
 package podrules
 
 import (
-	"strings"
+	"regexp"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -31,8 +32,8 @@ func DefaultTemplate(spec *corev1.PodSpec) {
 	RoundUp(spec.Overhead)
 }
 
-// DefaultPod sets all defaults of a pod. Templates do not get the additional ones, because these depend on fields that may
-// still change before the pod is created.
+// DefaultPod sets the defaults of a pod. Templates do not get the additional ones, because these depend on fields that may
+// still change before the pod is created. The pod-level resources get theirs from DefaultPodResources.
 func DefaultPod(spec *corev1.PodSpec) {
 	DefaultTemplate(spec)
 	setPointer(&spec.EnableServiceLinks, corev1.DefaultEnableServiceLinks)
@@ -44,8 +45,8 @@ func DefaultPod(spec *corev1.PodSpec) {
 			}
 		}
 	}
-	if spec.Resources != nil {
-		defaultRequests(spec.Resources)
+	if *spec.TerminationGracePeriodSeconds < 0 {
+		spec.TerminationGracePeriodSeconds = new(int64(1))
 	}
 }
 
@@ -58,7 +59,9 @@ func defaultServiceAccount(spec *corev1.PodSpec) {
 func defaultContainer(c *corev1.Container) {
 	setDefault(&c.TerminationMessagePath, corev1.TerminationMessagePathDefault)
 	setDefault(&c.TerminationMessagePolicy, corev1.TerminationMessageReadFile)
-	setDefault(&c.ImagePullPolicy, PullPolicy(c.Image))
+	if c.ImagePullPolicy == "" {
+		c.ImagePullPolicy = PullPolicy(c.Image)
+	}
 	for i := range c.Ports {
 		setDefault(&c.Ports[i].Protocol, corev1.ProtocolTCP)
 	}
@@ -81,16 +84,19 @@ func defaultContainer(c *corev1.Container) {
 	}
 }
 
-// PullPolicy returns the default policy for an image: Always if it has no digest and its tag is latest or missing.
+// latestImage matches a valid reference without a digest whose tag is latest or missing: a registry, a path and the tag.
+var latestImage = sync.OnceValue(func() *regexp.Regexp {
+	const word = `[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*`
+	return regexp.MustCompile(`^(([a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:]+\])(:[0-9]+)?/)?` + word + `(/` + word + `)*(:latest)?$`)
+})
+
+// PullPolicy returns the default policy for an image: Always if it has no digest and its tag is latest or missing. A
+// placeholder that is not a valid reference gets IfNotPresent.
 func PullPolicy(image string) corev1.PullPolicy {
-	if strings.Contains(image, "@") {
-		return corev1.PullIfNotPresent
+	if latestImage().MatchString(image) {
+		return corev1.PullAlways
 	}
-	name := image[strings.LastIndex(image, "/")+1:]
-	if _, tag, tagged := strings.Cut(name, ":"); tagged && tag != "latest" {
-		return corev1.PullIfNotPresent
-	}
-	return corev1.PullAlways
+	return corev1.PullIfNotPresent
 }
 
 func defaultFieldRef(ref *corev1.ObjectFieldSelector) {

@@ -8,6 +8,7 @@ import (
 	metav1validation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/client-go/util/jsonpath"
 
 	"github.com/holt-project/holt/fsm"
 )
@@ -53,6 +54,8 @@ func takeAdmissionPolicyStatus(p, body *registrationv1.ValidatingAdmissionPolicy
 		}
 		if w.FieldRef == "" {
 			errs = append(errs, field.Required(path.Child("fieldRef"), ""))
+		} else if err := jsonpath.New("").Parse("{" + w.FieldRef + "}"); err != nil {
+			errs = append(errs, field.Invalid(path.Child("fieldRef"), w.FieldRef, "invalid JSONPath: "+err.Error()))
 		}
 	}
 	return errs

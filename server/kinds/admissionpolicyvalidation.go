@@ -50,7 +50,7 @@ func validatePolicyValidation(c *expression.Compiler, v registrationv1.Validatio
 	}
 	if v.Reason != nil {
 		errs = append(errs, oneOf(path.Child("reason"), *v.Reason, metav1.StatusReasonForbidden, metav1.StatusReasonInvalid,
-			metav1.StatusReasonRequestEntityTooLarge, metav1.StatusReasonUnauthorized)...)
+			metav1.StatusReasonRequestEntityTooLarge)...)
 	}
 	return errs
 }

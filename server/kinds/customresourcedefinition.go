@@ -37,6 +37,7 @@ func customResourceDefinition() *Kind {
 		NewList:                 func() runtime.Object { return &apiextensionsv1.CustomResourceDefinitionList{} },
 		Default:                 func(obj fsm.Value) { apiextensionsv1.SetObjectDefaults_CustomResourceDefinition(obj.(*definition)) },
 		Prepare:                 prepareDefinition,
+		Warnings:                func(obj fsm.Value) []string { return crdspec.Warnings(obj.(*definition)) },
 		ValidateCreate:          func(obj fsm.Value) field.ErrorList { return crdspec.Validate(obj.(*definition), nil) },
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
 			return crdspec.Validate(obj.(*definition), old.(*definition))
@@ -44,6 +45,9 @@ func customResourceDefinition() *Kind {
 		Subresources: map[string]Subresource{
 			"status": statusAlone(gvk, newBody, func(obj, body *definition) field.ErrorList {
 				obj.Status = body.Status
+				if version, err := apihelpers.GetCRDStorageVersion(obj); err == nil && len(obj.Status.StoredVersions) == 0 {
+					obj.Status.StoredVersions = []string{version}
+				}
 				return crdspec.ValidateNames(&obj.Status.AcceptedNames, field.NewPath("status", "acceptedNames"))
 			}),
 		},

@@ -30,7 +30,6 @@ func TestResourceClaims(t *testing.T) {
 				`spec.devices.requests[4].exactly.allocationMode: Unsupported value: "Some": supported values: "All", "ExactCount"`,
 				"spec.devices.requests[4].exactly.tolerations[0].value: Invalid value: \"b\": must be empty for operator `Exists`",
 				`spec.devices.requests[4].exactly.tolerations[0].effect: Unsupported value: "Never": supported values: "NoExecute", "NoSchedule", "None"`,
-				"spec.devices.requests[4].exactly.tolerations[1].operator: Required value",
 				`spec.devices.requests[3]: Duplicate value: "b"`}},
 		{"references", name, claim(`requests: [{name: a, exactly: {deviceClassName: x}}], constraints: [{requests: [a, a, b, a/x, a/b/c], matchAttribute: model}, {}], config: [{requests: [a]}, {opaque: {driver: d, parameters: [1]}}]`),
 			[]string{`spec.devices.constraints[0].requests[2]: Invalid value: "b": must be the name of a request in the claim or the name of a request and a subrequest separated by '/'`,

@@ -7,6 +7,8 @@
 // A kind may be served in several versions, but is stored in one. Each further version is a Kind of its own, whose
 // Version converts. The API works in the version of the URL, and converts only at the store.
 //
+// Validation ratchets: a write fails only for errors that the stored object does not have. See ratchet.go.
+//
 // Package customresources makes the custom kinds. They are in a second Registry, which a new definition replaces.
 //
 // A Registry is read-only once it is built, so any goroutine may use it. The functions of a built-in Kind read no clock

@@ -1,6 +1,7 @@
 package kinds
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,9 +42,12 @@ func endpointSlice() *Kind {
 				setPointer(&port.Name, "")
 				setPointer(&port.Protocol, corev1.ProtocolTCP)
 			}
+			for i := range obj.(*discoveryv1.EndpointSlice).Endpoints {
+				obj.(*discoveryv1.EndpointSlice).Endpoints[i].DeprecatedTopology = nil // read-only in v1
+			}
 		},
 		Prepare: specified[*discoveryv1.EndpointSlice]{
-			spec: func(s *discoveryv1.EndpointSlice) any { return []any{s.Endpoints, s.Ports} },
+			spec: func(s *discoveryv1.EndpointSlice) any { return []any{s.Endpoints, s.Ports, s.Labels} },
 		}.prepare,
 		Validate: validateEndpointSlice,
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
@@ -105,6 +109,28 @@ func validateEndpoint(e *discoveryv1.Endpoint, kind discoveryv1.AddressType, pat
 	}
 	if e.Hostname != nil {
 		errs = append(errs, invalid(path.Child("hostname"), *e.Hostname, validation.IsDNS1123Label(*e.Hostname))...)
+	}
+	if e.Hints != nil {
+		errs = append(errs, validateHints(e.Hints.ForZones, validation.IsValidLabelValue, path.Child("hints", "forZones"))...)
+		errs = append(errs, validateHints(e.Hints.ForNodes, validation.IsDNS1123Subdomain, path.Child("hints", "forNodes"))...)
+	}
+	return errs
+}
+
+// maxHints is the most zones, and the most nodes, that one endpoint may serve.
+const maxHints = 8
+
+func validateHints[T discoveryv1.ForZone | discoveryv1.ForNode](hints []T, check func(string) []string, path *field.Path) field.ErrorList {
+	if len(hints) > maxHints {
+		return field.ErrorList{field.TooMany(path, len(hints), maxHints)}
+	}
+	var errs field.ErrorList
+	for i, hint := range hints {
+		at, name := path.Index(i).Child("name"), discoveryv1.ForZone(hint).Name
+		if slices.Contains(hints[:i], hint) {
+			errs = append(errs, field.Duplicate(at, name))
+		}
+		errs = append(errs, invalid(at, name, check(name))...)
 	}
 	return errs
 }

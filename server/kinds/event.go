@@ -6,6 +6,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -22,9 +23,11 @@ func event() *Kind {
 		New:            func() fsm.Value { return &corev1.Event{} },
 		NewList:        func() runtime.Object { return &corev1.EventList{} },
 		Validate:       validateEvent,
-		Fields:         eventFields,
-		Columns:        eventColumns(),
-		Row:            eventRow,
+		// An event is named after its object, and a role such as system:node is not a DNS name.
+		ValidateName: func(name string, _ bool) []string { return content.IsPathSegmentName(name) },
+		Fields:       eventFields,
+		Columns:      eventColumns(),
+		Row:          eventRow,
 	}
 }
 

@@ -3,6 +3,7 @@ package kinds
 import (
 	corev1 "k8s.io/api/core/v1"
 	eventsv1 "k8s.io/api/events/v1"
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -21,6 +22,7 @@ func eventsEvent(stored *Kind) *Kind {
 		},
 		ValidateCreate: func(obj fsm.Value) field.ErrorList { return validateNewEvent(coreEvent(obj)) },
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList { return validateEventUpdate(coreEvent(obj), coreEvent(old)) },
+		ValidateName:   apivalidation.NameIsDNSSubdomain,
 		Fields:         eventsEventFields,
 	})
 }

@@ -66,14 +66,20 @@ func takeMeta(obj fsm.Value, body metav1.Object) {
 	obj.SetOwnerReferences(body.GetOwnerReferences())
 }
 
-// statusAlone is statusOf for the kinds of which the metadata is not taken.
+// statusAlone is statusOf for the kinds of which the metadata is not taken. The errors of the stored status do not count.
 func statusAlone[T fsm.Value](gvk schema.GroupVersionKind, newBody func() fsm.Value, take func(obj, body T) field.ErrorList) Subresource {
 	return Subresource{
 		GVK: gvk,
 		New: func() runtime.Object { return newBody() },
 		Get: func(obj fsm.Value) (runtime.Object, error) { return obj, nil },
 		Update: func(obj fsm.Value, body runtime.Object) field.ErrorList {
-			return take(obj.(T), body.(T))
+			// take replaces fields of obj, so a shallow copy keeps the stored values.
+			stored := reflect.New(reflect.TypeOf(obj).Elem())
+			stored.Elem().Set(reflect.ValueOf(obj).Elem())
+			return added(take(obj.(T), body.(T)), func() field.ErrorList {
+				old := stored.Interface().(T)
+				return take(old.DeepCopyObject().(T), old.DeepCopyObject().(T))
+			})
 		},
 	}
 }

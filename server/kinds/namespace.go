@@ -29,10 +29,7 @@ func namespace() *Kind {
 		Validate:     validateNamespace,
 		ValidateName: apivalidation.ValidateNamespaceName,
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, func(obj, body *corev1.Namespace) field.ErrorList {
-				obj.Status = body.Status
-				return nil
-			}),
+			"status": statusOf(gvk, newBody, takeNamespaceStatus),
 			// The namespace's controller takes its finalizer away here, and nothing else can.
 			"finalize": {
 				GVK: gvk,
@@ -81,6 +78,20 @@ func prepareNamespace(obj, before fsm.Value) {
 	if !slices.Contains(ns.Spec.Finalizers, corev1.FinalizerKubernetes) {
 		ns.Spec.Finalizers = append(ns.Spec.Finalizers, corev1.FinalizerKubernetes)
 	}
+}
+
+// takeNamespaceStatus lets only a deletion change the phase.
+func takeNamespaceStatus(ns, body *corev1.Namespace) field.ErrorList {
+	ns.Status = body.Status
+	setDefault(&ns.Status.Phase, corev1.NamespaceActive)
+	want, detail := corev1.NamespaceActive, "may only be 'Active' if `deletionTimestamp` is empty"
+	if ns.DeletionTimestamp != nil {
+		want, detail = corev1.NamespaceTerminating, "may only be 'Terminating' if `deletionTimestamp` is not empty"
+	}
+	if ns.Status.Phase != want {
+		return field.ErrorList{field.Invalid(field.NewPath("status", "phase"), ns.Status.Phase, detail)}
+	}
+	return nil
 }
 
 func validateNamespace(obj fsm.Value) field.ErrorList {

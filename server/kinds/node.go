@@ -29,7 +29,10 @@ func node() *Kind {
 		New:      newBody,
 		NewList:  func() runtime.Object { return &corev1.NodeList{} },
 		Warnings: warn(warnings.Node),
-		Default:  defaultNode,
+		Default: func(obj fsm.Value) {
+			syncPodCIDRs(&obj.(*corev1.Node).Spec)
+			defaultNodeStatus(&obj.(*corev1.Node).Status)
+		},
 		// A node registers itself with its status, so a new one keeps it.
 		Prepare: func(obj, old fsm.Value) {
 			if old != nil {
@@ -42,7 +45,7 @@ func node() *Kind {
 			"proxy": proxied[corev1.NodeProxyOptions]("NodeProxyOptions"),
 			"status": statusOf(gvk, newBody, func(obj, body *corev1.Node) field.ErrorList {
 				obj.Status = body.Status
-				defaultNode(obj)
+				defaultNodeStatus(&obj.Status)
 				return validateNode(obj)
 			}),
 		},
@@ -67,9 +70,20 @@ func node() *Kind {
 	}
 }
 
-// defaultNode makes all of a node's capacity allocatable when the node reserves nothing.
-func defaultNode(obj fsm.Value) {
-	status := &obj.(*corev1.Node).Status
+// syncPodCIDRs derives podCIDR and podCIDRs from each other. If they disagree podCIDR wins, because old clients know only podCIDR.
+func syncPodCIDRs(spec *corev1.NodeSpec) {
+	switch {
+	case spec.PodCIDR == "" && len(spec.PodCIDRs) > 0:
+		spec.PodCIDR = spec.PodCIDRs[0]
+	case spec.PodCIDR != "" && (len(spec.PodCIDRs) == 0 || spec.PodCIDRs[0] != spec.PodCIDR):
+		spec.PodCIDRs = []string{spec.PodCIDR}
+	}
+}
+
+// defaultNodeStatus makes all of a node's capacity allocatable when the node reserves nothing.
+func defaultNodeStatus(status *corev1.NodeStatus) {
+	podrules.RoundUp(status.Capacity)
+	podrules.RoundUp(status.Allocatable)
 	if status.Allocatable == nil && status.Capacity != nil {
 		status.Allocatable = status.Capacity.DeepCopy()
 	}
@@ -89,14 +103,20 @@ func validateNode(obj fsm.Value) field.ErrorList {
 		errs = append(errs, field.Invalid(spec.Child("podCIDRs"), n.Spec.PodCIDRs,
 			"may specify no more than one CIDR for each IP family"))
 	}
-	if n.Spec.PodCIDR != "" && len(n.Spec.PodCIDRs) > 0 && n.Spec.PodCIDR != n.Spec.PodCIDRs[0] {
-		errs = append(errs, field.Invalid(spec.Child("podCIDRs"), n.Spec.PodCIDRs[0], "must match `podCIDR`"))
+	addresses := sets.New[corev1.NodeAddress]()
+	for i, a := range n.Status.Addresses {
+		if addresses.Has(a) {
+			errs = append(errs, field.Duplicate(field.NewPath("status", "addresses").Index(i), a))
+		}
+		addresses.Insert(a)
 	}
 	for name, list := range map[string]corev1.ResourceList{"allocatable": n.Status.Allocatable, "capacity": n.Status.Capacity} {
 		for resource, quantity := range list {
 			if quantity.Sign() < 0 {
 				errs = append(errs, field.Invalid(field.NewPath("status", name).Key(string(resource)), quantity.String(),
 					"must be greater than or equal to 0"))
+			} else if resource == corev1.ResourcePods && quantity.MilliValue()%1000 != 0 {
+				errs = append(errs, field.Invalid(field.NewPath("status", name).Key(string(resource)), quantity.String(), "must be an integer"))
 			}
 		}
 	}
@@ -146,6 +166,9 @@ func validateNodeUpdate(obj, before fsm.Value) field.ErrorList {
 	var errs field.ErrorList
 	if old.PodCIDR != "" && old.PodCIDR != n.PodCIDR || len(old.PodCIDRs) > 0 && !slices.Equal(old.PodCIDRs, n.PodCIDRs) {
 		errs = append(errs, field.Forbidden(spec.Child("podCIDRs"), "node updates may not change podCIDR except from \"\" to valid"))
+	}
+	if old.DoNotUseExternalID != n.DoNotUseExternalID {
+		errs = append(errs, field.Forbidden(spec.Child("externalID"), "may not be updated"))
 	}
 	if old.ProviderID != "" && old.ProviderID != n.ProviderID {
 		errs = append(errs, field.Forbidden(spec.Child("providerID"), "node updates may not change providerID except from \"\" to valid"))

@@ -7,10 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
@@ -38,6 +36,9 @@ func pod() *Kind {
 			start: startPod,
 			keep: func(p, old *corev1.Pod) {
 				p.Status = old.Status
+				if p.Spec.Resources == nil { // an old client omits the field
+					p.Spec.Resources = old.Spec.Resources.DeepCopy()
+				}
 				fence.KeepUnfenced(p, old)
 			},
 		}.prepare,
@@ -49,8 +50,8 @@ func pod() *Kind {
 		Subresources: map[string]Subresource{
 			"status":              podStatus(gvk, newBody),
 			"binding":             binding(),
-			"ephemeralcontainers": statusAlone(gvk, newBody, takeEphemeral),
-			"resize":              statusAlone(gvk, newBody, takeResize),
+			"ephemeralcontainers": specPart(gvk, newBody, takeEphemeral),
+			"resize":              specPart(gvk, newBody, takeResize),
 			"eviction": {
 				GVK: policyv1.SchemeGroupVersion.WithKind("Eviction"),
 				New: func() runtime.Object { return &policyv1.Eviction{} }, Evicts: true,
@@ -75,7 +76,7 @@ func pod() *Kind {
 
 func validateNewPod(obj fsm.Value) field.ErrorList {
 	p := obj.(*corev1.Pod)
-	var errs field.ErrorList
+	errs := podspec.ValidateProfiles(p.Annotations, &p.Spec, field.NewPath("spec"))
 	if len(p.Spec.EphemeralContainers) > 0 {
 		errs = append(errs, field.Forbidden(field.NewPath("spec", "ephemeralContainers"), "cannot be set on create"))
 	}
@@ -96,6 +97,7 @@ func validateNewPod(obj fsm.Value) field.ErrorList {
 func validatePodUpdate(obj, stored fsm.Value) field.ErrorList {
 	p, old, path := obj.(*corev1.Pod), stored.(*corev1.Pod), field.NewPath("spec")
 	errs := podspec.ValidateUpdate(&p.Spec, &old.Spec, path)
+	errs = append(errs, podspec.ValidateAnnotationsUpdate(p.Annotations, old.Annotations, field.NewPath("metadata", "annotations"))...)
 	if old.Spec.NodeName != "" && fence.Fenced(p) && fence.Dead(p) < fence.Dead(old) {
 		errs = append(errs, field.Forbidden(path.Child("tolerations"), "a fenced pod cannot tolerate an unreachable node for less time, "+
 			"because a node that is cut off would not learn of that. Change the StatefulSet's template. If the machine is off, "+
@@ -106,11 +108,18 @@ func validatePodUpdate(obj, stored fsm.Value) field.ErrorList {
 
 func startPod(p *corev1.Pod) {
 	p.Status = corev1.PodStatus{Phase: corev1.PodPending, QOSClass: podrules.ComputeQOS(&p.Spec)}
+	if len(p.Spec.SchedulingGates) > 0 {
+		p.Status.Conditions = []corev1.PodCondition{{
+			Type: corev1.PodScheduled, Status: corev1.ConditionFalse, LastTransitionTime: p.CreationTimestamp,
+			Reason: corev1.PodReasonSchedulingGated, Message: "Scheduling is blocked due to non-empty scheduling gates",
+		}}
+	}
 }
 
 func validatePod(obj fsm.Value) field.ErrorList {
 	p, path := obj.(*corev1.Pod), field.NewPath("spec")
 	errs := podspec.Validate(&p.Spec, path)
+	errs = append(errs, podspec.ValidateAnnotations(p.Annotations, &p.Spec, field.NewPath("metadata", "annotations"))...)
 	if _, mirror := p.Annotations[corev1.MirrorPodAnnotationKey]; mirror && p.Spec.NodeName == "" {
 		errs = append(errs, field.Forbidden(field.NewPath("metadata", "annotations").Key(corev1.MirrorPodAnnotationKey),
 			"must set spec.nodeName if mirror pod annotation is set"))
@@ -132,50 +141,6 @@ func podGrace(obj fsm.Value) (int64, bool) {
 		return seconds, true
 	}
 	return 1, true
-}
-
-// podStatus returns the status subresource. A write of the status cannot change the pod's ownerReferences.
-func podStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresource {
-	sub := statusOf(gvk, newBody, takePodStatus)
-	sub.Meta = func(obj fsm.Value, body metav1.Object) {
-		pod := obj.(*corev1.Pod)
-		old := *pod
-		takeMeta(pod, body)
-		pod.OwnerReferences = old.OwnerReferences
-		fence.KeepUnfenced(pod, &old)
-	}
-	return sub
-}
-
-// takePodStatus keeps the quality of service, which follows from the specification alone.
-func takePodStatus(p, body *corev1.Pod) field.ErrorList {
-	path := field.NewPath("status")
-	errs := oneOf(path.Child("phase"), body.Status.Phase, corev1.PodPending, corev1.PodRunning,
-		corev1.PodSucceeded, corev1.PodFailed, corev1.PodUnknown, "")
-	for i, before := range p.Status.ContainerStatuses {
-		errs = append(errs, validateRestart(before, body.Status.ContainerStatuses, &p.Spec,
-			path.Child("containerStatuses").Index(i))...)
-	}
-	class := p.Status.QOSClass
-	p.Status = body.Status
-	setDefault(&class, podrules.ComputeQOS(&p.Spec))
-	p.Status.QOSClass = class
-	setDefault(&p.Status.Phase, corev1.PodPending)
-	return errs
-}
-
-// validateRestart refuses a status that revives a terminated container which its policy does not restart.
-func validateRestart(before corev1.ContainerStatus, now []corev1.ContainerStatus, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
-	final := before.State.Terminated
-	if final == nil || restarts(spec, before.Name, final.ExitCode) {
-		return nil
-	}
-	for _, status := range now {
-		if status.Name == before.Name && status.State.Terminated == nil {
-			return field.ErrorList{field.Forbidden(path.Child("state"), "may not be transitioned to non-terminated state")}
-		}
-	}
-	return nil
 }
 
 func podFields(obj fsm.Value) fields.Set {

@@ -1,16 +1,29 @@
 package kinds
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
+
+// specPart makes a subresource that changes a part of a pod's specification.
+func specPart(gvk schema.GroupVersionKind, newBody func() fsm.Value, take func(p, body *corev1.Pod) field.ErrorList) Subresource {
+	sub := statusAlone(gvk, newBody, take)
+	sub.Update = func(obj fsm.Value, body runtime.Object) field.ErrorList {
+		return take(obj.(*corev1.Pod), body.(*corev1.Pod))
+	}
+	return sub
+}
 
 // takeEphemeral adds containers to a running pod ("ephemeralcontainers"). Existing ephemeral containers cannot change.
 func takeEphemeral(p, body *corev1.Pod) field.ErrorList {
@@ -34,36 +47,56 @@ func takeEphemeral(p, body *corev1.Pod) field.ErrorList {
 
 // takeResize changes how much CPU and memory a pod and its containers may use ("resize"), and nothing else.
 func takeResize(p, body *corev1.Pod) field.ErrorList {
-	before := p.DeepCopy()
-	var errs field.ErrorList
-	resize := func(list, from []corev1.Container, path *field.Path) {
-		if len(list) != len(from) {
-			errs = append(errs, field.Forbidden(path, "pod resize may not add or remove containers"))
-			return
-		}
-		for i := range list {
-			errs = append(errs, resized(&list[i].Resources, &from[i].Resources, path.Index(i).Child("resources"))...)
-			list[i].ResizePolicy = from[i].ResizePolicy
-		}
-	}
-	resize(p.Spec.Containers, body.Spec.Containers, field.NewPath("spec", "containers"))
-	resize(p.Spec.InitContainers, body.Spec.InitContainers, field.NewPath("spec", "initContainers"))
-	if want := body.Spec.Resources; want != nil { // an old client omits the field, which then stays
-		if p.Spec.Resources == nil {
-			p.Spec.Resources = &corev1.ResourceRequirements{}
-		}
-		errs = append(errs, resized(p.Spec.Resources, want, field.NewPath("spec", "resources"))...)
+	before, path := p.DeepCopy(), field.NewPath("spec")
+	errs := takeResources(p.Spec.Containers, body.Spec.Containers, path.Child("containers"))
+	errs = append(errs, takeResources(p.Spec.InitContainers, body.Spec.InitContainers, path.Child("initContainers"))...)
+	if body.Spec.Resources != nil { // an old client omits the field, which then stays
+		p.Spec.Resources = body.Spec.Resources
 	}
 	podrules.DefaultPod(&p.Spec)
-	if now, class := podrules.ComputeQOS(&p.Spec), podrules.ComputeQOS(&before.Spec); now != class {
-		errs = append(errs, field.Invalid(field.NewPath("spec"), now, "Pod QOS Class may not change as a result of resizing"))
+	podrules.DefaultPodResources(&p.Spec)
+	var was []*corev1.Container
+	podspec.EachContainer(&before.Spec, path, func(c *corev1.Container, _ *field.Path) { was = append(was, c) })
+	podspec.EachContainer(&p.Spec, path, func(c *corev1.Container, at *field.Path) {
+		errs = append(errs, validateResized(&c.Resources, &was[0].Resources, at.Child("resources"))...)
+		if !slices.Equal(c.ResizePolicy, was[0].ResizePolicy) {
+			errs = append(errs, field.Forbidden(at.Child("resizePolicy"), onlyCompute))
+		}
+		was = was[1:]
+	})
+	if own := p.Spec.Resources; own != nil {
+		old := cmp.Or(before.Spec.Resources, &corev1.ResourceRequirements{})
+		errs = append(errs, validateResized(own, old, path.Child("resources"))...)
+		if before.Spec.Resources == nil && len(own.Requests)+len(own.Limits) == 0 {
+			errs = append(errs, field.Forbidden(path, onlyCompute))
+		}
+	}
+	if now := podrules.ComputeQOS(&p.Spec); now != podrules.ComputeQOS(&before.Spec) {
+		errs = append(errs, field.Invalid(path, now, "Pod QOS Class may not change as a result of resizing"))
 	}
 	return append(errs, respecified(p, before)...)
 }
 
-func resized(have, want *corev1.ResourceRequirements, path *field.Path) field.ErrorList {
-	errs := append(kept(have.Requests, want.Requests, "requests", path), kept(have.Limits, want.Limits, "limits", path)...)
-	have.Requests, have.Limits = want.Requests, want.Limits
+const onlyCompute = "only cpu and memory resources are mutable"
+
+func takeResources(list, from []corev1.Container, path *field.Path) field.ErrorList {
+	if len(list) != len(from) {
+		return field.ErrorList{field.Forbidden(path, "pod resize may not add or remove containers")}
+	}
+	for i := range list {
+		if list[i].Name != from[i].Name {
+			return field.ErrorList{field.Forbidden(path.Index(i).Child("name"), "containers may not be renamed or reordered on resize")}
+		}
+		list[i].Resources, list[i].ResizePolicy = from[i].Resources, from[i].ResizePolicy
+	}
+	return nil
+}
+
+func validateResized(now, old *corev1.ResourceRequirements, path *field.Path) field.ErrorList {
+	errs := append(kept(old.Requests, now.Requests, "requests", path), kept(old.Limits, now.Limits, "limits", path)...)
+	if !slices.Equal(now.Claims, old.Claims) {
+		errs = append(errs, field.Forbidden(path.Child("claims"), onlyCompute))
+	}
 	return errs
 }
 
@@ -76,12 +109,12 @@ func kept(now, want corev1.ResourceList, what string, path *field.Path) field.Er
 		case !there:
 			errs = append(errs, field.Forbidden(path.Child(what), fmt.Sprintf("resource %s cannot be removed", what)))
 		case name != corev1.ResourceCPU && name != corev1.ResourceMemory && next.Cmp(amount) != 0:
-			errs = append(errs, field.Forbidden(path.Child(what), "only cpu and memory resources are mutable"))
+			errs = append(errs, field.Forbidden(path.Child(what), onlyCompute))
 		}
 	}
 	for name := range want {
 		if _, there := now[name]; !there && name != corev1.ResourceCPU && name != corev1.ResourceMemory {
-			errs = append(errs, field.Forbidden(path.Child(what), "only cpu and memory resources are mutable"))
+			errs = append(errs, field.Forbidden(path.Child(what), onlyCompute))
 		}
 	}
 	return errs
@@ -92,7 +125,8 @@ func respecified(p, before *corev1.Pod) field.ErrorList {
 	if !equality.Semantic.DeepEqual(&p.Spec, &before.Spec) {
 		p.Generation++
 	}
-	return podspec.Validate(&p.Spec, field.NewPath("spec"))
+	path := field.NewPath("spec")
+	return added(podspec.Validate(&p.Spec, path), func() field.ErrorList { return podspec.Validate(&before.Spec, path) })
 }
 
 // restarts tells whether a container that has ended with a code may run again, by its own rules and policy or the

@@ -83,7 +83,9 @@ func takeReplicaSetStatus(rs, body *appsv1.ReplicaSet) field.ErrorList {
 	errs := nonNegative(
 		count{path.Child("replicas"), s.Replicas}, count{path.Child("fullyLabeledReplicas"), s.FullyLabeledReplicas},
 		count{path.Child("readyReplicas"), s.ReadyReplicas}, count{path.Child("availableReplicas"), s.AvailableReplicas},
+		count{path.Child("terminatingReplicas"), valueOf(s.TerminatingReplicas)},
 	)
+	errs = append(errs, apivalidation.ValidateNonnegativeField(s.ObservedGeneration, path.Child("observedGeneration"))...)
 	errs = append(errs, atMost(s.Replicas, "cannot be greater than status.replicas",
 		count{path.Child("fullyLabeledReplicas"), s.FullyLabeledReplicas}, count{path.Child("readyReplicas"), s.ReadyReplicas},
 		count{path.Child("availableReplicas"), s.AvailableReplicas})...)

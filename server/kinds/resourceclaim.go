@@ -53,6 +53,11 @@ func resourceClaim() *Kind {
 func takeResourceClaimStatus(c, body *resourcev1.ResourceClaim) field.ErrorList {
 	old := c.Status
 	c.Status = *body.Status.DeepCopy()
+	if a := c.Status.Allocation; a != nil {
+		for _, result := range a.Devices.Results {
+			devices.DefaultTolerations(result.Tolerations)
+		}
+	}
 	devices.DropFromStatus(&c.Status, &old)
 	return devices.ValidateStatus(c, &old, field.NewPath("status"))
 }

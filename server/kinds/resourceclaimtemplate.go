@@ -6,12 +6,12 @@ import (
 	resourcev1 "k8s.io/api/resource/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	metav1validation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/kinds/devices"
+	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
@@ -27,9 +27,7 @@ func resourceClaimTemplate() *Kind {
 		Prepare:    func(obj, _ fsm.Value) { devices.DropFromClaim(&obj.(*resourcev1.ResourceClaimTemplate).Spec.Spec) },
 		ValidateCreate: func(obj fsm.Value) field.ErrorList {
 			spec, path := &obj.(*resourcev1.ResourceClaimTemplate).Spec, field.NewPath("spec")
-			meta := path.Child("metadata")
-			errs := apivalidation.ValidateAnnotations(spec.Annotations, meta.Child("annotations"))
-			errs = append(errs, metav1validation.ValidateLabels(spec.Labels, meta.Child("labels"))...)
+			errs := podspec.ValidateTemplateMeta(&spec.ObjectMeta, path.Child("metadata"))
 			return append(errs, devices.ValidateClaim(&spec.Spec, path.Child("spec"))...)
 		},
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {

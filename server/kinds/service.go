@@ -72,6 +72,9 @@ func defaultService(obj fsm.Value) {
 		}
 	}
 	if spec.Type == corev1.ServiceTypeExternalName {
+		if p := ptr.Deref(spec.InternalTrafficPolicy, ""); p == corev1.ServiceInternalTrafficPolicyCluster || p == corev1.ServiceInternalTrafficPolicyLocal {
+			spec.InternalTrafficPolicy = nil // validation reports any other value
+		}
 		return
 	}
 	if externallyAccessible(spec) {
@@ -190,7 +193,6 @@ func dropAllocated(spec, old *corev1.ServiceSpec) {
 	if spec.Type == corev1.ServiceTypeExternalName && old.Type != corev1.ServiceTypeExternalName &&
 		(len(spec.ClusterIPs) == 0 || spec.ClusterIP == old.ClusterIP && slices.Equal(spec.ClusterIPs, old.ClusterIPs)) {
 		spec.ClusterIP, spec.ClusterIPs, spec.IPFamilies, spec.IPFamilyPolicy = "", nil, nil, nil
-		spec.InternalTrafficPolicy = nil
 	}
 	if hasNodePorts(old) && !hasNodePorts(spec) {
 		for i, port := range spec.Ports {

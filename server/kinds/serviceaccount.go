@@ -19,6 +19,12 @@ func serviceAccount() *Kind {
 		New:        func() fsm.Value { return &corev1.ServiceAccount{} },
 		NewList:    func() runtime.Object { return &corev1.ServiceAccountList{} },
 		Warnings:   warn(warnings.ServiceAccount),
+		Default: func(obj fsm.Value) {
+			secrets := obj.(*corev1.ServiceAccount).Secrets
+			for i := range secrets { // a Secret is always of the account's own namespace
+				secrets[i] = corev1.ObjectReference{Name: secrets[i].Name}
+			}
+		},
 		Subresources: map[string]Subresource{
 			"token": tokenRequest(),
 		},

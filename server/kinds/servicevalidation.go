@@ -49,6 +49,12 @@ func validateExternalName(s *corev1.ServiceSpec, path *field.Path) field.ErrorLi
 	if s.ClusterIP != "" || len(s.ClusterIPs) > 0 {
 		errs = append(errs, field.Forbidden(path.Child("clusterIPs"), "may not be set for ExternalName services"))
 	}
+	if len(s.IPFamilies) > 0 {
+		errs = append(errs, field.Forbidden(path.Child("ipFamilies"), "may not be set for ExternalName services"))
+	}
+	if s.IPFamilyPolicy != nil {
+		errs = append(errs, field.Forbidden(path.Child("ipFamilyPolicy"), "may not be set for ExternalName services"))
+	}
 	name := strings.TrimSuffix(s.ExternalName, ".")
 	if name == "" {
 		return append(errs, field.Required(path.Child("externalName"), ""))

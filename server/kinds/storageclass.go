@@ -122,6 +122,10 @@ func validateTopologies(terms []corev1.TopologySelectorTerm, path *field.Path) f
 	var seen []map[string]sets.Set[string]
 	for i, term := range terms {
 		at := path.Index(i).Child("matchLabelExpressions")
+		if len(term.MatchLabelExpressions) == 0 {
+			errs = append(errs, field.Required(at, ""))
+			continue
+		}
 		values := map[string]sets.Set[string]{}
 		for j, r := range term.MatchLabelExpressions {
 			errs = append(errs, validateTopology(r, at.Index(j))...)

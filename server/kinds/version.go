@@ -23,7 +23,10 @@ type Version struct {
 func versionOf(stored *Kind, from, to func(fsm.Value) fsm.Value, k Kind) *Kind {
 	k.Version = &Version{Of: stored, From: from, To: to}
 	k.Resource, k.Singular, k.ShortNames, k.Categories = stored.Resource, stored.Singular, stored.ShortNames, stored.Categories
-	k.Namespaced, k.RequiresResourceVersion, k.ValidateName = stored.Namespaced, stored.RequiresResourceVersion, stored.ValidateName
+	k.Namespaced, k.RequiresResourceVersion = stored.Namespaced, stored.RequiresResourceVersion
+	if k.ValidateName == nil {
+		k.ValidateName = stored.ValidateName
+	}
 	k.Columns = stored.Columns
 	k.Row = func(obj fsm.Value, now time.Time) []any { return stored.Row(to(obj), now) }
 	if k.Validate == nil && stored.Validate != nil {

@@ -14,7 +14,14 @@ import (
 var metadata = field.NewPath("metadata")
 
 // ValidateCreate validates a new object, with its metadata.
-func ValidateCreate(k *kinds.Kind, obj fsm.Value) error {
+func ValidateCreate(k *kinds.Kind, obj fsm.Value) error { return invalid(k, obj, createErrors(k, obj)) }
+
+// ValidateDependent validates an object that a controller creates. Errors that its stored owner has too do not count.
+func ValidateDependent(reg *kinds.Registry, view fsm.View, k *kinds.Kind, obj fsm.Value) error {
+	return invalid(k, obj, reg.NotInherited(view, obj, createErrors(k, obj)))
+}
+
+func createErrors(k *kinds.Kind, obj fsm.Value) field.ErrorList {
 	errs := newMetadataErrors(k, obj)
 	if k.Validate != nil {
 		errs = append(errs, k.Validate(obj)...)
@@ -22,15 +29,12 @@ func ValidateCreate(k *kinds.Kind, obj fsm.Value) error {
 	if k.ValidateCreate != nil {
 		errs = append(errs, k.ValidateCreate(obj)...)
 	}
-	return invalid(k, obj, errs)
+	return errs
 }
 
-// ValidateUpdate validates a changed object, with its metadata.
+// ValidateUpdate validates a changed object, with its metadata. Errors that the stored object has too do not count.
 func ValidateUpdate(k *kinds.Kind, obj, old fsm.Value) error {
-	errs := changedMetadataErrors(obj, old)
-	if k.Validate != nil {
-		errs = append(errs, k.Validate(obj)...)
-	}
+	errs := append(changedMetadataErrors(obj, old), k.AddedErrors(obj, old)...)
 	if k.ValidateUpdate != nil {
 		errs = append(errs, k.ValidateUpdate(obj, old)...)
 	}

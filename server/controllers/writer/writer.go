@@ -135,7 +135,7 @@ func (w *Writer) step(ctx context.Context, ch controllers.Change, now metav1.Tim
 
 func (w *Writer) create(ctx context.Context, k *kinds.Kind, obj fsm.Value, now metav1.Time) (step, error) {
 	writepath.BeforeCreate(k, obj, types.UID(uuid.NewString()), now.Time, nil)
-	attempt, err := w.admit(ctx, k, obj, func() error { return writepath.ValidateCreate(k, obj) })
+	attempt, err := w.admit(ctx, k, obj, func() error { return writepath.ValidateDependent(w.kinds, w.view(), k, obj) })
 	var op fsm.Op
 	if err == nil {
 		op, err = writepath.CreateOp(k, obj)

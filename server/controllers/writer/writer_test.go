@@ -282,7 +282,7 @@ func TestChangesAreOwned(t *testing.T) {
 		t.Fatal(errs)
 	}
 	changed := pod(c, "p")
-	changed.Status.PodIP = "10.0.0.1"
+	changed.Status.HostIP = "10.0.0.1"
 	plan = controllers.Plan{}
 	plan.UpdateStatus("pods", changed)
 	if errs := errors.Join(write(c, plan)...); errs != nil {
@@ -292,7 +292,7 @@ func TestChangesAreOwned(t *testing.T) {
 	for _, e := range pod(c, "p").ManagedFields {
 		got = append(got, e.Manager+" "+e.Subresource+e.FieldsV1.GetRawString())
 	}
-	want := []string{`kube-controller-manager {"f:metadata":{"f:labels":{"f:a":{}}}}`, `kube-controller-manager status{"f:status":{"f:podIP":{}}}`}
+	want := []string{`kube-controller-manager {"f:metadata":{"f:labels":{"f:a":{}}}}`, `kube-controller-manager status{"f:status":{"f:hostIP":{}}}`}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

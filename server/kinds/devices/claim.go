@@ -16,9 +16,11 @@ func DefaultClaim(spec *resourcev1.ResourceClaimSpec) {
 		r := &spec.Devices.Requests[i]
 		if r.Exactly != nil {
 			defaultAmount(&r.Exactly.AllocationMode, &r.Exactly.Count)
+			DefaultTolerations(r.Exactly.Tolerations)
 		}
 		for j := range r.FirstAvailable {
 			defaultAmount(&r.FirstAvailable[j].AllocationMode, &r.FirstAvailable[j].Count)
+			DefaultTolerations(r.FirstAvailable[j].Tolerations)
 		}
 	}
 }

@@ -45,6 +45,15 @@ func ValidateTaintSelector(s *resourcev1.DeviceTaintSelector, path *field.Path) 
 	return errs
 }
 
+// DefaultTolerations sets each missing operator to Equal.
+func DefaultTolerations(tolerations []resourcev1.DeviceToleration) {
+	for i := range tolerations {
+		if tolerations[i].Operator == "" {
+			tolerations[i].Operator = resourcev1.DeviceTolerationOpEqual
+		}
+	}
+}
+
 func validateTolerations(tolerations []resourcev1.DeviceToleration, path *field.Path) field.ErrorList {
 	return each(tolerations, resourcev1.DeviceTolerationsMaxLength, func(t resourcev1.DeviceToleration, path *field.Path) field.ErrorList {
 		var errs field.ErrorList

@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1validation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
@@ -59,18 +58,14 @@ func validatePodCertificate(c *corev1.PodCertificateProjection, path *field.Path
 	} else if seconds > longest {
 		errs = append(errs, field.Invalid(at, seconds, fmt.Sprintf("if provided, maxExpirationSeconds must be <= %d", longest)))
 	}
-	seen := sets.New[string]()
 	for _, file := range []struct{ name, path string }{
 		{"credentialBundlePath", c.CredentialBundlePath}, {"keyPath", c.KeyPath}, {"certificateChainPath", c.CertificateChainPath},
 	} {
-		if seen.Has(file.path) {
-			errs = append(errs, field.Invalid(path.Child(file.name), file.path, "conflicting duplicate paths"))
-		} else if file.path != "" {
-			seen.Insert(file.path)
+		if file.path != "" {
 			errs = append(errs, validateRelative(file.path, path.Child(file.name))...)
 		}
 	}
-	if len(seen) == 0 {
+	if c.CredentialBundlePath+c.KeyPath+c.CertificateChainPath == "" {
 		errs = append(errs, field.Required(path, "specify at least one of credentialBundlePath, keyPath, and certificateChainPath"))
 	}
 	return errs

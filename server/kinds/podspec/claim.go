@@ -4,6 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	metav1validation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -134,4 +135,13 @@ func claimOrSnapshot(s *corev1.TypedLocalObjectReference) bool {
 		return s.Kind == "PersistentVolumeClaim"
 	}
 	return s.Kind == "VolumeSnapshot" && *s.APIGroup == "snapshot.storage.k8s.io"
+}
+
+// ValidateTemplateMeta checks the metadata in the template of a claim, which may have only labels and annotations.
+func ValidateTemplateMeta(m *metav1.ObjectMeta, path *field.Path) field.ErrorList {
+	errs := apivalidation.ValidateAnnotations(m.Annotations, path.Child("annotations"))
+	errs = append(errs, metav1validation.ValidateLabels(m.Labels, path.Child("labels"))...)
+	return append(errs, forbid(path, "cannot be set", option{"name", m.Name != ""}, option{"generateName", m.GenerateName != ""},
+		option{"namespace", m.Namespace != ""}, option{"finalizers", len(m.Finalizers) > 0},
+		option{"ownerReferences", len(m.OwnerReferences) > 0})...)
 }

@@ -22,6 +22,7 @@ type containerScope struct {
 	devices     sets.Set[string]
 	restart     corev1.RestartPolicy
 	hostNetwork bool
+	hostUsers   bool
 	// graceful is the pod's grace period; nil when missing.
 	graceful *int64
 }
@@ -30,6 +31,7 @@ func validateAllContainers(spec *corev1.PodSpec, volumes map[string]corev1.Volum
 	scope := &containerScope{
 		volumes: volumes, names: sets.New[string](), hostPorts: sets.New[string](),
 		hostNetwork: spec.HostNetwork, restart: spec.RestartPolicy, graceful: spec.TerminationGracePeriodSeconds,
+		hostUsers: spec.HostUsers == nil || *spec.HostUsers,
 	}
 	var errs field.ErrorList
 	scope.devices, errs = validateDevices(spec.ResourceClaims, path.Child("resourceClaims"))
@@ -61,6 +63,12 @@ func (s *containerScope) initContainer(c *corev1.Container, path *field.Path) fi
 	if podrules.IsSidecar(c) {
 		return append(errs, s.probes(c, path)...)
 	}
+	for i, p := range c.ResizePolicy {
+		if p.RestartPolicy == corev1.RestartContainer {
+			errs = append(errs, field.Invalid(path.Child("resizePolicy").Index(i).Child("restartPolicy"), p.RestartPolicy,
+				"must not be set to 'RestartContainer' for non-sidecar initContainers"))
+		}
+	}
 	return append(errs, forbid(path, "may not be set for init containers without restartPolicy=Always",
 		option{"lifecycle", c.Lifecycle != nil}, option{"livenessProbe", c.LivenessProbe != nil},
 		option{"readinessProbe", c.ReadinessProbe != nil}, option{"startupProbe", c.StartupProbe != nil})...)
@@ -72,11 +80,27 @@ func (s *containerScope) ephemeral(c *corev1.EphemeralContainer, spec *corev1.Po
 	if c.TargetContainerName != "" && !hasContainer(spec, c.TargetContainerName) {
 		errs = append(errs, field.NotFound(path.Child("targetContainerName"), c.TargetContainerName))
 	}
-	return append(errs, forbid(path, "cannot be set for an Ephemeral Container",
+	const detail = "cannot be set for an Ephemeral Container"
+	for i, m := range c.VolumeMounts {
+		errs = append(errs, forbid(path.Child("volumeMounts").Index(i), detail,
+			option{"subPath", m.SubPath != ""}, option{"subPathExpr", m.SubPathExpr != ""})...)
+	}
+	return append(errs, forbid(path, detail,
 		option{"ports", len(c.Ports) > 0}, option{"livenessProbe", c.LivenessProbe != nil},
 		option{"readinessProbe", c.ReadinessProbe != nil}, option{"startupProbe", c.StartupProbe != nil},
-		option{"lifecycle", c.Lifecycle != nil},
-		option{"resources", len(c.Resources.Limits)+len(c.Resources.Requests) > 0})...)
+		option{"lifecycle", c.Lifecycle != nil}, option{"resizePolicy", len(c.ResizePolicy) > 0},
+		option{"restartPolicy", c.RestartPolicy != nil}, option{"restartPolicyRules", len(c.RestartPolicyRules) > 0},
+		option{"resources", len(c.Resources.Limits)+len(c.Resources.Requests)+len(c.Resources.Claims) > 0})...)
+}
+
+// EachContainer visits the init containers and the containers of a pod.
+func EachContainer(spec *corev1.PodSpec, path *field.Path, visit func(*corev1.Container, *field.Path)) {
+	for i := range spec.InitContainers {
+		visit(&spec.InitContainers[i], path.Child("initContainers").Index(i))
+	}
+	for i := range spec.Containers {
+		visit(&spec.Containers[i], path.Child("containers").Index(i))
+	}
 }
 
 func hasContainer(spec *corev1.PodSpec, name string) bool {
@@ -116,7 +140,7 @@ func (s *containerScope) container(c *corev1.Container, path *field.Path) field.
 	errs = append(errs, ValidateResources(&c.Resources, path.Child("resources"))...)
 	errs = append(errs, validateClaimed(c.Resources.Claims, s.devices, path.Child("resources", "claims"))...)
 	errs = append(errs, validateResize(c.ResizePolicy, s.restart, path.Child("resizePolicy"))...)
-	errs = append(errs, validateSecurity(c.SecurityContext, path.Child("securityContext"))...)
+	errs = append(errs, validateSecurity(c.SecurityContext, s.hostUsers, path.Child("securityContext"))...)
 	return errs
 }
 

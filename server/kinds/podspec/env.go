@@ -67,8 +67,15 @@ func validateEnvSource(v corev1.EnvVar, volumes map[string]corev1.VolumeSource, 
 		sources++
 		at := path.Child("fileKeyRef")
 		errs = append(errs, validateRelative(ref.Path, at.Child("path"))...)
-		if _, found := volumes[ref.VolumeName]; !found {
+		if ref.Key == "" {
+			errs = append(errs, field.Required(at.Child("key"), ""))
+		} else {
+			errs = append(errs, invalid(at.Child("key"), ref.Key, validation.IsRelaxedEnvVarName(ref.Key))...)
+		}
+		if source, found := volumes[ref.VolumeName]; !found {
 			errs = append(errs, field.NotFound(at.Child("volumeName"), ref.VolumeName))
+		} else if source.EmptyDir == nil {
+			errs = append(errs, field.Invalid(at.Child("volumeName"), ref.VolumeName, "referenced volume must be of type emptyDir"))
 		}
 	}
 	switch {

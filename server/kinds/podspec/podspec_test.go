@@ -59,7 +59,6 @@ func TestValidate(t *testing.T) {
 			c0 + `resources.claims[2]: Not found: "none": must be one of the names in pod.spec.resourceClaims`}},
 		{"{resources: {requests: {cpu: 1}, limits: {memory: 1Gi}}, containers: [{name: c, image: i, resources: {requests: {cpu: 800m}}}, {name: d, image: i, resources: {requests: {cpu: 800m}, limits: {memory: 2Gi}}}]}", []string{
 			`spec.resources.requests[cpu]: Invalid value: "1": must be greater than or equal to aggregate container requests of 1600m`,
-			`spec.resources.requests[memory]: Invalid value: "1Gi": must be greater than or equal to aggregate container requests of 2Gi`,
 			`spec.resources.containers[1][memory].limits: Invalid value: "2Gi": must be less than or equal to pod limits of 1Gi`}},
 		{container("restartPolicyRules: [{action: Stop}], resizePolicy: [{resourceName: cpu, restartPolicy: Never}]"), []string{
 			c0 + `resizePolicy: Unsupported value: "Never": supported values: "NotRequired", "RestartContainer"`,
@@ -217,7 +216,7 @@ func TestValidateUpdate(t *testing.T) {
 		"grace":              {spec("terminationGracePeriodSeconds: 5"), spec("terminationGracePeriodSeconds: 1"), "spec: Forbidden: pod updates"},
 		"negative grace":     {spec("terminationGracePeriodSeconds: -5"), spec("terminationGracePeriodSeconds: 1"), ""},
 		"gate removed":       {spec("schedulingGates: [{name: a}, {name: b}]"), spec("schedulingGates: [{name: b}]"), ""},
-		"gate added":         {container(""), spec("schedulingGates: [{name: a}]"), "spec: Forbidden: pod updates"},
+		"gate added":         {container(""), spec("schedulingGates: [{name: a}]"), "spec.schedulingGates[0].name: Forbidden: only deletion is allowed"},
 		"gated selector":     {spec("schedulingGates: [{name: a}]"), spec("schedulingGates: [{name: a}], nodeSelector: {x: z}"), ""},
 		"gated, elsewhere": {spec("schedulingGates: [{name: a}], nodeSelector: {x: y}"), spec("schedulingGates: [{name: a}], nodeSelector: {x: z}"),
 			"spec.nodeSelector: Invalid value: {\"x\":\"z\"}: only additions to spec.nodeSelector are allowed"},

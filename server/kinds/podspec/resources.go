@@ -17,10 +17,15 @@ import (
 // plainResources are the resources without a prefix that a container may ask for.
 var plainResources = sets.New(corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage)
 
+// ValidateResources checks the requests and limits of a container.
 func ValidateResources(r *corev1.ResourceRequirements, path *field.Path) field.ErrorList {
+	if len(r.Limits)+len(r.Requests) == 0 {
+		return nil
+	}
 	limits, requests := path.Child("limits"), path.Child("requests")
 	errs := validateQuantities(r.Limits, limits)
 	errs = append(errs, validateQuantities(r.Requests, requests)...)
+	errs = append(errs, validateHugePages(r, path)...)
 	for _, name := range sortedNames(r.Requests) {
 		request := r.Requests[name]
 		limit, limited := r.Limits[name]
@@ -38,6 +43,34 @@ func ValidateResources(r *corev1.ResourceRequirements, path *field.Path) field.E
 		}
 	}
 	return errs
+}
+
+// validateHugePages checks only the limits, because a request of huge pages must equal its limit.
+func validateHugePages(r *corev1.ResourceRequirements, path *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	pages := false
+	for _, name := range sortedNames(r.Limits) {
+		text, huge := strings.CutPrefix(string(name), corev1.ResourceHugePagesPrefix)
+		if !huge {
+			continue
+		}
+		pages = true
+		limit := r.Limits[name]
+		if size, err := resource.ParseQuantity(text); err == nil && (size.Sign() <= 0 || limit.Value()%max(size.Value(), 1) != 0) {
+			errs = append(errs, field.Invalid(path.Child("limits").Key(string(name)), limit.String(),
+				fmt.Sprintf("%s is not positive integer multiple of %s", limit.String(), name)))
+		}
+	}
+	if pages && !hasCompute(r.Limits) && !hasCompute(r.Requests) {
+		errs = append(errs, field.Forbidden(path, "HugePages require cpu or memory"))
+	}
+	return errs
+}
+
+func hasCompute(list corev1.ResourceList) bool {
+	_, cpu := list[corev1.ResourceCPU]
+	_, memory := list[corev1.ResourceMemory]
+	return cpu || memory
 }
 
 func validateQuantities(list corev1.ResourceList, path *field.Path) field.ErrorList {
@@ -86,9 +119,12 @@ func sortedNames(list corev1.ResourceList) []corev1.ResourceName {
 	return names
 }
 
-// validateWhole checks that the pod-level resources cover the containers' resources.
+// validateWhole checks the pod-level resources, and that they cover the containers' resources.
 func validateWhole(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
-	var errs field.ErrorList
+	errs := ValidateResources(spec.Resources, path)
+	errs = append(errs, validatePodLevel(spec.Resources.Limits, path.Child("limits"))...)
+	errs = append(errs, validatePodLevel(spec.Resources.Requests, path.Child("requests"))...)
+	errs = append(errs, forbid(path, "claims may not be set for Resources at pod-level", option{"claims", len(spec.Resources.Claims) > 0})...)
 	sum := podrules.ContainerRequests(spec)
 	for _, name := range sortedNames(spec.Resources.Requests) {
 		whole, needed := spec.Resources.Requests[name], sum[name]
@@ -105,6 +141,16 @@ func validateWhole(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 				errs = append(errs, field.Invalid(path.Child("containers").Index(i).Key(string(name)).Child("limits"), limit.String(),
 					fmt.Sprintf("must be less than or equal to pod limits of %s", whole.String())))
 			}
+		}
+	}
+	return errs
+}
+
+func validatePodLevel(list corev1.ResourceList, path *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	for _, name := range sortedNames(list) {
+		if !podrules.IsPodLevelResource(name) {
+			errs = append(errs, field.NotSupported(path.Key(string(name)), name, []string{"cpu", corev1.ResourceHugePagesPrefix, "memory"}))
 		}
 	}
 	return errs

@@ -43,17 +43,17 @@ func validatePodSecurity(spec *corev1.PodSpec, path *field.Path) field.ErrorList
 		errs = append(errs, oneOf(path.Child("seLinuxChangePolicy"), *sc.SELinuxChangePolicy,
 			corev1.SELinuxChangePolicyMountOption, corev1.SELinuxChangePolicyRecursive)...)
 	}
-	errs = append(errs, validateSysctls(sc.Sysctls, path.Child("sysctls"))...)
+	errs = append(errs, validateSysctls(spec, path.Child("sysctls"))...)
 	errs = append(errs, validateSeccomp(sc.SeccompProfile, path.Child("seccompProfile"))...)
 	errs = append(errs, validateAppArmor(sc.AppArmorProfile, path.Child("appArmorProfile"))...)
 	return errs
 }
 
-func validateSysctls(sysctls []corev1.Sysctl, path *field.Path) field.ErrorList {
+func validateSysctls(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	const pattern, maxLength = `^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$`, 253
 	var errs field.ErrorList
 	names := sets.New[string]()
-	for i, s := range sysctls {
+	for i, s := range spec.SecurityContext.Sysctls {
 		at := path.Index(i).Child("name")
 		name := strings.ReplaceAll(s.Name, "/", ".")
 		switch {
@@ -64,10 +64,20 @@ func validateSysctls(sysctls []corev1.Sysctl, path *field.Path) field.ErrorList 
 				fmt.Sprintf("must have at most %d characters and match regex %s", maxLength, pattern)))
 		case names.Has(name):
 			errs = append(errs, field.Duplicate(at, s.Name))
+		case spec.HostNetwork && strings.HasPrefix(name, "net."):
+			errs = append(errs, field.Invalid(at, s.Name, "may not be specified when 'hostNetwork' is true"))
+		case spec.HostIPC && ofIPC(name):
+			errs = append(errs, field.Invalid(at, s.Name, "may not be specified when 'hostIPC' is true"))
 		}
 		names.Insert(name)
 	}
 	return errs
+}
+
+// ofIPC reports whether a sysctl belongs to the IPC namespace.
+func ofIPC(name string) bool {
+	return name == "kernel.sem" || strings.HasPrefix(name, "kernel.shm") || strings.HasPrefix(name, "kernel.msg") ||
+		strings.HasPrefix(name, "fs.mqueue.")
 }
 
 // sysctlName reports dot- or slash-separated words of lower-case letters, digits, and inner dashes and underscores.
@@ -81,7 +91,7 @@ func sysctlName(name string) bool {
 		!strings.Contains(strings.ReplaceAll(name, "/", "."), "..")
 }
 
-func validateSecurity(sc *corev1.SecurityContext, path *field.Path) field.ErrorList {
+func validateSecurity(sc *corev1.SecurityContext, hostUsers bool, path *field.Path) field.ErrorList {
 	if sc == nil {
 		return nil
 	}
@@ -89,6 +99,9 @@ func validateSecurity(sc *corev1.SecurityContext, path *field.Path) field.ErrorL
 	errs = append(errs, validateGroup(sc.RunAsGroup, path.Child("runAsGroup"))...)
 	if sc.ProcMount != nil {
 		errs = append(errs, oneOf(path.Child("procMount"), *sc.ProcMount, corev1.DefaultProcMount, corev1.UnmaskedProcMount)...)
+		if hostUsers && *sc.ProcMount == corev1.UnmaskedProcMount {
+			errs = append(errs, field.Invalid(path.Child("procMount"), *sc.ProcMount, "`hostUsers` must be false to use `Unmasked`"))
+		}
 	}
 	errs = append(errs, validateSeccomp(sc.SeccompProfile, path.Child("seccompProfile"))...)
 	errs = append(errs, validateAppArmor(sc.AppArmorProfile, path.Child("appArmorProfile"))...)
@@ -143,6 +156,9 @@ func validateSeccomp(p *corev1.SeccompProfile, path *field.Path) field.ErrorList
 	return errs
 }
 
+// maxProfileName is the longest path that Linux accepts.
+const maxProfileName = 4095
+
 func validateAppArmor(p *corev1.AppArmorProfile, path *field.Path) field.ErrorList {
 	if p == nil {
 		return nil
@@ -153,6 +169,10 @@ func validateAppArmor(p *corev1.AppArmorProfile, path *field.Path) field.ErrorLi
 	if p.Type == corev1.AppArmorProfileTypeLocalhost {
 		if p.LocalhostProfile == nil || strings.TrimSpace(*p.LocalhostProfile) == "" {
 			errs = append(errs, field.Required(at, "must be set when AppArmor type is Localhost"))
+		} else if name := *p.LocalhostProfile; name != strings.TrimSpace(name) {
+			errs = append(errs, field.Invalid(at, name, "must not be padded with whitespace"))
+		} else if len(name) > maxProfileName {
+			errs = append(errs, field.TooLong(at, "", maxProfileName))
 		}
 	} else if p.LocalhostProfile != nil {
 		errs = append(errs, field.Invalid(at, *p.LocalhostProfile, "can only be set when AppArmor type is Localhost"))

@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
@@ -37,27 +38,23 @@ func ValidateUpdate(spec, old *corev1.PodSpec, path *field.Path) field.ErrorList
 	if negative(old.TerminationGracePeriodSeconds) && isOne(spec.TerminationGracePeriodSeconds) {
 		masked.TerminationGracePeriodSeconds = old.TerminationGracePeriodSeconds
 	}
-	if fewerGates(masked.SchedulingGates, old.SchedulingGates) {
-		maskGated(masked, old)
-	}
+	errs = append(errs, validateNoNewGates(spec.SchedulingGates, old.SchedulingGates, path.Child("schedulingGates"))...)
+	maskGated(masked, old)
 	if !equality.Semantic.DeepEqual(masked, old) {
 		errs = append(errs, field.Forbidden(path, immutable))
 	}
 	return errs
 }
 
-// fewerGates reports whether gates were only taken away.
-func fewerGates(gates, old []corev1.PodSchedulingGate) bool {
-	had := make(map[string]bool, len(old))
-	for _, g := range old {
-		had[g.Name] = true
-	}
-	for _, g := range gates {
-		if !had[g.Name] {
-			return false
+func validateNoNewGates(gates, old []corev1.PodSchedulingGate, path *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	had := sets.New(old...)
+	for i, g := range gates {
+		if !had.Has(g) {
+			errs = append(errs, field.Forbidden(path.Index(i).Child("name"), "only deletion is allowed, but found new scheduling gate '"+g.Name+"'"))
 		}
 	}
-	return true
+	return errs
 }
 
 func validateDeadline(spec, old *corev1.PodSpec, path *field.Path) field.ErrorList {

@@ -36,18 +36,18 @@ func validateSpec(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	errs = append(errs, validatePodSecurity(spec, path)...)
 	errs = append(errs, validateDNS(spec, path)...)
 	if spec.Resources != nil {
-		errs = append(errs, ValidateResources(spec.Resources, path.Child("resources"))...)
 		errs = append(errs, validateWhole(spec, path.Child("resources"))...)
 	}
-	errs = append(errs, validateQuantities(spec.Overhead, path.Child("overhead"))...)
-	return errs
+	return append(errs, ValidateResources(&corev1.ResourceRequirements{Limits: spec.Overhead}, path.Child("overhead"))...)
 }
 
 // ValidateTemplate returns all that is wrong with a template of pods.
 func ValidateTemplate(template *corev1.PodTemplateSpec, path *field.Path) field.ErrorList {
 	errs := metav1validation.ValidateLabels(template.Labels, path.Child("labels"))
 	errs = append(errs, apivalidation.ValidateAnnotations(template.Annotations, path.Child("annotations"))...)
+	errs = append(errs, ValidateAnnotations(template.Annotations, &template.Spec, path.Child("annotations"))...)
 	errs = append(errs, validateSpec(&template.Spec, path.Child("spec"))...)
+	errs = append(errs, ValidateProfiles(template.Annotations, &template.Spec, path.Child("spec"))...)
 	if len(template.Spec.EphemeralContainers) > 0 {
 		errs = append(errs, field.Forbidden(path.Child("spec", "ephemeralContainers"),
 			"ephemeral containers not allowed in pod template"))
@@ -88,8 +88,10 @@ func validatePolicies(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	if spec.TerminationGracePeriodSeconds == nil {
 		errs = append(errs, field.Required(path.Child("terminationGracePeriodSeconds"), ""))
 	}
-	if spec.OS != nil {
-		errs = append(errs, requireOneOf(path.Child("os"), spec.OS.Name, corev1.Linux, corev1.Windows)...)
+	if spec.OS != nil && spec.OS.Name == "" {
+		errs = append(errs, field.Required(path.Child("os", "name"), ""))
+	} else if spec.OS != nil {
+		errs = append(errs, oneOf(path.Child("os"), spec.OS.Name, corev1.Linux, corev1.Windows)...)
 	}
 	return errs
 }
@@ -102,14 +104,36 @@ func validateNames(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	errs = append(errs, optionalName(path.Child("hostname"), spec.Hostname, apivalidation.NameIsDNSLabel)...)
 	errs = append(errs, optionalName(path.Child("subdomain"), spec.Subdomain, apivalidation.NameIsDNSLabel)...)
 	if spec.RuntimeClassName != nil {
-		errs = append(errs, optionalName(path.Child("runtimeClassName"), *spec.RuntimeClassName, apivalidation.NameIsDNSSubdomain)...)
+		errs = append(errs, invalid(path.Child("runtimeClassName"), *spec.RuntimeClassName, validation.IsDNS1123Subdomain(*spec.RuntimeClassName))...)
 	}
+	errs = append(errs, validateOverride(spec, path.Child("hostnameOverride"))...)
 	for i, alias := range spec.HostAliases {
 		at := path.Child("hostAliases").Index(i)
 		errs = append(errs, validation.IsValidIPForLegacyField(at.Child("ip"), alias.IP, true, nil)...)
 		for j, name := range alias.Hostnames {
 			errs = append(errs, invalid(at.Child("hostnames").Index(j), name, validation.IsDNS1123Subdomain(name))...)
 		}
+	}
+	return errs
+}
+
+// maxHostname is the longest host name that Linux accepts.
+const maxHostname = 64
+
+func validateOverride(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
+	name := spec.HostnameOverride
+	if name == nil {
+		return nil
+	}
+	errs := invalid(path, *name, validation.IsDNS1123Subdomain(*name))
+	if len(*name) > maxHostname {
+		errs = append(errs, field.TooLong(path, "", maxHostname))
+	}
+	if spec.SetHostnameAsFQDN != nil && *spec.SetHostnameAsFQDN {
+		errs = append(errs, field.Forbidden(path, "may not be specified when setHostnameAsFQDN is true"))
+	}
+	if spec.HostNetwork {
+		errs = append(errs, field.Forbidden(path, "may not be specified when hostNetwork is true"))
 	}
 	return errs
 }

@@ -1,7 +1,6 @@
 package podspec
 
 import (
-	"fmt"
 	"path"
 	"strings"
 
@@ -78,6 +77,7 @@ func validateSource(v *corev1.Volume, at *field.Path) field.ErrorList {
 		if template := v.Ephemeral.VolumeClaimTemplate; template == nil {
 			errs = append(errs, field.Required(here.Child("volumeClaimTemplate"), ""))
 		} else {
+			errs = append(errs, ValidateTemplateMeta(&template.ObjectMeta, here.Child("volumeClaimTemplate", "metadata"))...)
 			errs = append(errs, ValidateClaim(&template.Spec, here.Child("volumeClaimTemplate", "spec"))...)
 		}
 	case v.NFS != nil:
@@ -85,6 +85,9 @@ func validateSource(v *corev1.Volume, at *field.Path) field.ErrorList {
 	case v.CSI != nil:
 		errs = append(errs, validateDriver(v.CSI, here)...)
 	case v.Image != nil:
+		if v.Image.Reference == "" {
+			errs = append(errs, field.Required(here.Child("reference"), ""))
+		}
 		errs = append(errs, oneOf(here.Child("pullPolicy"), v.Image.PullPolicy,
 			corev1.PullAlways, corev1.PullIfNotPresent, corev1.PullNever)...)
 	}
@@ -146,7 +149,14 @@ func ValidateNFS(source *corev1.NFSVolumeSource, at *field.Path) field.ErrorList
 
 func validateProjected(p *corev1.ProjectedVolumeSource, at *field.Path) field.ErrorList {
 	errs := validateMode(p.DefaultMode, at.Child("defaultMode"))
+	files := sets.New[string]()
 	for i, source := range p.Sources {
+		for _, name := range exclusiveFiles(source) {
+			if name != "" && files.Has(name) {
+				errs = append(errs, field.Invalid(at, name, "conflicting duplicate paths"))
+			}
+			files.Insert(name)
+		}
 		here := at.Child("sources").Index(i)
 		count := 0
 		if source.Secret != nil {
@@ -184,6 +194,29 @@ func validateProjected(p *corev1.ProjectedVolumeSource, at *field.Path) field.Er
 		}
 	}
 	return errs
+}
+
+// exclusiveFiles returns the paths of a source that no other source may have. Kubernetes does not count a token's path.
+func exclusiveFiles(s corev1.VolumeProjection) (names []string) {
+	var items []corev1.KeyToPath
+	switch {
+	case s.Secret != nil:
+		items = s.Secret.Items
+	case s.ConfigMap != nil:
+		items = s.ConfigMap.Items
+	case s.DownwardAPI != nil:
+		for _, item := range s.DownwardAPI.Items {
+			names = append(names, item.Path)
+		}
+	case s.ClusterTrustBundle != nil:
+		return []string{s.ClusterTrustBundle.Path}
+	case s.PodCertificate != nil:
+		return []string{s.PodCertificate.CredentialBundlePath, s.PodCertificate.KeyPath, s.PodCertificate.CertificateChainPath}
+	}
+	for _, item := range items {
+		names = append(names, item.Path)
+	}
+	return names
 }
 
 func validateToken(source *corev1.ServiceAccountTokenProjection, at *field.Path) field.ErrorList {
@@ -263,73 +296,4 @@ func ForbidBacksteps(name string, at *field.Path) field.ErrorList {
 		}
 	}
 	return nil
-}
-
-// mounts checks what a container mounts against the volumes of its pod.
-func (s *containerScope) mounts(c *corev1.Container, at *field.Path) field.ErrorList {
-	var errs field.ErrorList
-	paths := sets.New[string]()
-	for i, m := range c.VolumeMounts {
-		here := at.Child("volumeMounts").Index(i)
-		if m.Name == "" {
-			errs = append(errs, field.Required(here.Child("name"), ""))
-		} else if _, found := s.volumes[m.Name]; !found {
-			errs = append(errs, field.NotFound(here.Child("name"), m.Name))
-		}
-		if m.MountPath == "" {
-			errs = append(errs, field.Required(here.Child("mountPath"), ""))
-		}
-		if paths.Has(m.MountPath) {
-			errs = append(errs, field.Invalid(here.Child("mountPath"), m.MountPath, "must be unique"))
-		}
-		paths.Insert(m.MountPath)
-		errs = append(errs, validateSubPath(m, here)...)
-		errs = append(errs, validatePropagation(m, c, here)...)
-	}
-	for i, d := range c.VolumeDevices {
-		here := at.Child("volumeDevices").Index(i)
-		if source, found := s.volumes[d.Name]; !found {
-			errs = append(errs, field.NotFound(here.Child("name"), d.Name))
-		} else if source.PersistentVolumeClaim == nil && source.Ephemeral == nil {
-			errs = append(errs, field.Invalid(here.Child("name"), d.Name,
-				"can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"))
-		}
-		if d.DevicePath == "" {
-			errs = append(errs, field.Required(here.Child("devicePath"), ""))
-		}
-		if paths.Has(d.DevicePath) {
-			errs = append(errs, field.Invalid(here.Child("devicePath"), d.DevicePath, "must be unique"))
-		}
-		paths.Insert(d.DevicePath)
-	}
-	return errs
-}
-
-func validateSubPath(m corev1.VolumeMount, at *field.Path) field.ErrorList {
-	var errs field.ErrorList
-	if m.SubPath != "" {
-		errs = append(errs, validateLocal(m.SubPath, at.Child("subPath"))...)
-	}
-	if m.SubPathExpr != "" {
-		if m.SubPath != "" {
-			errs = append(errs, field.Invalid(at.Child("subPathExpr"), m.SubPathExpr, "subPathExpr and subPath are mutually exclusive"))
-		}
-		errs = append(errs, validateLocal(m.SubPathExpr, at.Child("subPathExpr"))...)
-	}
-	return errs
-}
-
-func validatePropagation(m corev1.VolumeMount, c *corev1.Container, at *field.Path) field.ErrorList {
-	if m.MountPropagation == nil {
-		return nil
-	}
-	here := at.Child("mountPropagation")
-	errs := oneOf(here, *m.MountPropagation,
-		corev1.MountPropagationBidirectional, corev1.MountPropagationHostToContainer, corev1.MountPropagationNone)
-	privileged := c.SecurityContext != nil && c.SecurityContext.Privileged != nil && *c.SecurityContext.Privileged
-	if *m.MountPropagation == corev1.MountPropagationBidirectional && !privileged {
-		errs = append(errs, field.Forbidden(here,
-			fmt.Sprintf("%s mount propagation is available only to privileged containers", *m.MountPropagation)))
-	}
-	return errs
 }

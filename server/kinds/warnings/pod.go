@@ -6,6 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
 const (
@@ -31,29 +33,22 @@ func pod(l *List, annotations map[string]string, spec *corev1.PodSpec, root *fie
 	for i := range spec.Volumes {
 		podVolume(l, &spec.Volumes[i], path.Child("volumes").Index(i))
 	}
+	gatedInPod(l, spec, path)
 	nameResolution(l, spec, path)
 	pullSecrets(l, spec.ImagePullSecrets, path)
 	l.wholeBytes(spec.Overhead, path, "overhead")
 	ports := portIndex{numbers: map[portNumber][]declaredPort{}, names: map[string]*field.Path{}}
-	eachContainer(spec, path, func(c *corev1.Container, at *field.Path) {
+	podspec.EachContainer(spec, path, func(c *corev1.Container, at *field.Path) {
 		l.wholeBytes(c.Resources.Limits, at, "resources", "limits")
 		l.wholeBytes(c.Resources.Requests, at, "resources", "requests")
 		environment(l, c.Env, at)
+		gatedInContainer(l, c, at)
 		for i, port := range c.Ports {
 			ports.add(l, port, at.Child("ports").Index(i))
 		}
 	})
 	if ptr.Deref(spec.TerminationGracePeriodSeconds, 0) < 0 {
 		l.add("%s: must be >= 0; negative values are invalid and will be treated as 1", path.Child("terminationGracePeriodSeconds"))
-	}
-}
-
-func eachContainer(spec *corev1.PodSpec, path *field.Path, visit func(*corev1.Container, *field.Path)) {
-	for i := range spec.InitContainers {
-		visit(&spec.InitContainers[i], path.Child("initContainers").Index(i))
-	}
-	for i := range spec.Containers {
-		visit(&spec.Containers[i], path.Child("containers").Index(i))
 	}
 }
 
@@ -68,14 +63,17 @@ func podAnnotations(l *List, annotations map[string]string, spec *corev1.PodSpec
 	if shared.SeccompProfile == nil {
 		l.annotation(root, annotations, "seccomp.security.alpha.kubernetes.io/pod", useSeccomp)
 	}
-	eachContainer(spec, root, func(c *corev1.Container, _ *field.Path) {
+	podspec.EachContainer(spec, root, func(c *corev1.Container, _ *field.Path) {
 		own := ptr.Deref(c.SecurityContext, corev1.SecurityContext{})
 		if own.SeccompProfile == nil {
 			l.annotation(root, annotations, "container.seccomp.security.alpha.kubernetes.io/"+c.Name, useSeccomp)
 		}
 		if own.AppArmorProfile == nil && shared.AppArmorProfile == nil {
-			l.annotation(root, annotations, "container.apparmor.security.beta.kubernetes.io/"+c.Name,
-				`deprecated since v1.30; use the "appArmorProfile" field instead`)
+			key := podspec.ContainerAppArmor + c.Name
+			l.annotation(root, annotations, key, `deprecated since v1.30; use the "appArmorProfile" field instead`)
+			if annotations[key] == "runtime/default" {
+				l.annotation(root, annotations, key, "Holt ignores runtime/default here, so the container gets no AppArmor profile")
+			}
 		}
 	})
 }

@@ -49,6 +49,7 @@ func (f volumeFile) String() string {
 }
 
 func podVolume(l *List, v *corev1.Volume, path *field.Path) {
+	gatedInVolume(l, v, path)
 	switch {
 	case v.ConfigMap != nil:
 		overlaps(l, v.Name, "ConfigMap "+strconv.Quote(v.ConfigMap.Name), keyFiles(v.ConfigMap.Items, ""))

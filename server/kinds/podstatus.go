@@ -1,0 +1,106 @@
+package kinds
+
+import (
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
+)
+
+// podStatus returns the status subresource. A write of the status cannot change the pod's ownerReferences.
+func podStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresource {
+	sub := statusOf(gvk, newBody, takePodStatus)
+	sub.Meta = func(obj fsm.Value, body metav1.Object) {
+		pod := obj.(*corev1.Pod)
+		old := *pod
+		takeMeta(pod, body)
+		pod.OwnerReferences = old.OwnerReferences
+		fence.KeepUnfenced(pod, &old)
+	}
+	return sub
+}
+
+// takePodStatus keeps the quality of service, which follows from the specification alone.
+func takePodStatus(p, body *corev1.Pod) field.ErrorList {
+	path := field.NewPath("status")
+	errs := oneOf(path.Child("phase"), body.Status.Phase, corev1.PodPending, corev1.PodRunning,
+		corev1.PodSucceeded, corev1.PodFailed, corev1.PodUnknown, "")
+	for i, before := range p.Status.ContainerStatuses {
+		errs = append(errs, validateRestart(before, body.Status.ContainerStatuses, &p.Spec,
+			path.Child("containerStatuses").Index(i))...)
+	}
+	class, observed := p.Status.QOSClass, p.Status.ObservedGeneration
+	p.Status = body.Status
+	setDefault(&class, podrules.ComputeQOS(&p.Spec))
+	p.Status.QOSClass = class
+	setDefault(&p.Status.Phase, corev1.PodPending)
+	setDefault(&p.Status.ObservedGeneration, observed)
+	syncPodIPs(&p.Status)
+	return append(errs, validatePodStatus(&p.Status, path)...)
+}
+
+// syncPodIPs derives podIP and podIPs from each other. If they disagree podIP wins, because old clients know only podIP.
+func syncPodIPs(s *corev1.PodStatus) {
+	switch {
+	case s.PodIP == "" && len(s.PodIPs) > 0:
+		s.PodIP = s.PodIPs[0].IP
+	case s.PodIP != "" && (len(s.PodIPs) == 0 || s.PodIPs[0].IP != s.PodIP):
+		s.PodIPs = []corev1.PodIP{{IP: s.PodIP}}
+	}
+}
+
+func validatePodStatus(s *corev1.PodStatus, path *field.Path) field.ErrorList {
+	errs := apivalidation.ValidateNonnegativeField(s.ObservedGeneration, path.Child("observedGeneration"))
+	for i, c := range s.Conditions {
+		at := path.Child("conditions").Index(i)
+		errs = append(errs, invalid(at.Child("type"), c.Type, validation.IsQualifiedName(string(c.Type)))...)
+		errs = append(errs, apivalidation.ValidateNonnegativeField(c.ObservedGeneration, at.Child("observedGeneration"))...)
+	}
+	if name := s.NominatedNodeName; name != "" {
+		errs = append(errs, invalid(path.Child("nominatedNodeName"), name, validation.IsDNS1123Subdomain(name))...)
+	}
+	if len(s.HostIPs) > 0 && s.HostIPs[0].IP != s.HostIP {
+		errs = append(errs, field.Invalid(path.Child("hostIPs").Index(0).Child("ip"), s.HostIPs[0].IP, "must be equal to `hostIP`"))
+	}
+	errs = append(errs, validateIPs(s.HostIPs, path.Child("hostIPs"))...)
+	return append(errs, validateIPs(s.PodIPs, path.Child("podIPs"))...)
+}
+
+// validateIPs allows one address of each family.
+func validateIPs[T corev1.PodIP | corev1.HostIP](list []T, path *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	var families []bool
+	for i, item := range list {
+		text := corev1.PodIP(item).IP
+		errs = append(errs, validation.IsValidIPForLegacyField(path.Index(i), text, true, nil)...)
+		if ip, err := netip.ParseAddr(text); err == nil {
+			families = append(families, ip.Is4())
+		}
+	}
+	if len(families) > 2 || len(families) == 2 && families[0] == families[1] {
+		errs = append(errs, field.Invalid(path, list, "may specify no more than one IP for each IP family"))
+	}
+	return errs
+}
+
+// validateRestart refuses a status that revives a terminated container which its policy does not restart.
+func validateRestart(before corev1.ContainerStatus, now []corev1.ContainerStatus, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
+	final := before.State.Terminated
+	if final == nil || restarts(spec, before.Name, final.ExitCode) {
+		return nil
+	}
+	for _, status := range now {
+		if status.Name == before.Name && status.State.Terminated == nil {
+			return field.ErrorList{field.Forbidden(path.Child("state"), "may not be transitioned to non-terminated state")}
+		}
+	}
+	return nil
+}
