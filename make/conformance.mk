@@ -1,4 +1,4 @@
-# The conformance suites of Kubernetes and of the Gateway API.
+# The conformance suites of Kubernetes and of the Gateway API, and the comparison with kube-apiserver.
 
 FOCUS       ?=
 LIST        ?=
@@ -41,3 +41,8 @@ conformance-gateway: build images kubectl test-packages ## the Gateway API's tes
 	go -C e2e/conformance/gateway/suite build -ldflags '-s -w' -o $(CURDIR)/bin/gateway/ tool
 	go run ./e2e/conformance/gateway/run -version '$(VERSION)' -focus '$(FOCUS)' \
 		$(if $(CHANNEL),-definitions "$$(go list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)/config/crd/$(CHANNEL)")
+
+COMPARE ?=
+
+compare: build peers ## the API's answers against those of kube-apiserver; COMPARE="-kinds Pod -seed 2" selects
+	go run ./e2e/compare $(COMPARE)

@@ -27,6 +27,8 @@ const (
 // follows what it advertises.
 const advertised = "192.0.2.1"
 
+const services = "10.96.0.0/12"
+
 // kubernetes is some members of etcd and one kube-apiserver.
 type kubernetes struct {
 	apiserver, etcd string // binaries
@@ -35,12 +37,24 @@ type kubernetes struct {
 	admin           pki.Identity
 	// scheduler and manager are binaries; empty if they are not to run.
 	scheduler, manager string
+	// accounts keeps the admission plug-in for service accounts.
+	accounts bool
 }
 
 // Kubernetes makes a cluster of kube-apiserver and some members of etcd that keeps its files in dir; it does not run yet.
 // The certificates are there before it starts, as kubeadm makes them.
 func Kubernetes(apiserver, etcd, dir string, members int) (*Cluster, error) {
 	k := &kubernetes{apiserver: apiserver, etcd: etcd, dir: dir, members: members}
+	if err := k.certify(); err != nil {
+		return nil, err
+	}
+	return newCluster(dir, k), nil
+}
+
+// KubernetesWithAccounts is Kubernetes with one member of etcd and all default admission plug-ins. It refuses pods until
+// the caller has created their service account.
+func KubernetesWithAccounts(apiserver, etcd, dir string) (*Cluster, error) {
+	k := &kubernetes{apiserver: apiserver, etcd: etcd, dir: dir, members: 1, accounts: true}
 	if err := k.certify(); err != nil {
 		return nil, err
 	}
@@ -178,7 +192,7 @@ func (k *kubernetes) server() program {
 		members = append(members, url("https", i, etcdPort))
 	}
 	api := url("https", 0, apiserverPort)
-	return program{
+	p := program{
 		name: "kube-apiserver", api: api, ready: api + "/readyz",
 		command: []string{k.apiserver,
 			"--bind-address=" + loopback(0),
@@ -187,8 +201,6 @@ func (k *kubernetes) server() program {
 			"--allow-privileged=true",
 			"--authorization-mode=Node,RBAC",
 			"--enable-admission-plugins=NodeRestriction",
-			// Without the controller that makes service accounts, it would refuse every pod.
-			"--disable-admission-plugins=ServiceAccount",
 			"--client-ca-file=" + k.path("ca.crt"),
 			"--tls-cert-file=" + k.path("server.crt"),
 			"--tls-private-key-file=" + k.path("server.key"),
@@ -196,10 +208,15 @@ func (k *kubernetes) server() program {
 			"--etcd-cafile=" + k.path("ca.crt"),
 			"--etcd-certfile=" + k.path("client.crt"),
 			"--etcd-keyfile=" + k.path("client.key"),
-			"--service-cluster-ip-range=10.96.0.0/12",
+			"--service-cluster-ip-range=" + services,
 			"--service-account-issuer=https://kubernetes.default.svc.cluster.local",
 			"--service-account-key-file=" + k.path("server.key"),
 			"--service-account-signing-key-file=" + k.path("server.key"),
 		},
 	}
+	if !k.accounts {
+		// Without the controller that makes service accounts, it would refuse every pod.
+		p.command = append(p.command, "--disable-admission-plugins=ServiceAccount")
+	}
+	return p
 }
