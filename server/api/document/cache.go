@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// idleLifetime is how long a Cache keeps a document without a request for it.
+// idleLifetime is how long a Cache keeps a document after the last request for it has ended.
 const idleLifetime = time.Minute
 
 // Cache keeps the recently used documents, one version for each name. The zero value is ready for use.
@@ -15,9 +15,11 @@ type Cache struct {
 }
 
 type entry struct {
-	expiry *time.Timer // guarded by the Cache's mu
+	// The Cache's mu guards these fields. The expiry runs only while the entry has no user.
+	users  int
+	expiry *time.Timer
 
-	mu      sync.Mutex // held during a build, so that a name has one build at a time
+	turn    chan struct{} // full during a build, so that a name has one build at a time; guards what follows
 	version string
 	doc     *Document
 }
@@ -25,8 +27,9 @@ type entry struct {
 // Get returns the document with this name and version, and builds it if necessary. Errors are not kept.
 func (c *Cache) Get(name, version string, build func() (*Document, error)) (*Document, error) {
 	e := c.use(name)
-	e.mu.Lock()
-	defer e.mu.Unlock()
+	defer c.release(name, e)
+	e.turn <- struct{}{}
+	defer func() { <-e.turn }()
 	if e.doc == nil || e.version != version {
 		e.doc = nil // frees the old document during the build
 		doc, err := build()
@@ -41,17 +44,34 @@ func (c *Cache) Get(name, version string, build func() (*Document, error)) (*Doc
 func (c *Cache) use(name string) *entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.entries[name]; e != nil {
-		e.expiry.Reset(idleLifetime)
-		return e
-	}
 	if c.entries == nil {
 		c.entries = map[string]*entry{}
 	}
-	c.entries[name] = &entry{expiry: time.AfterFunc(idleLifetime, func() {
+	e := c.entries[name]
+	if e == nil {
+		e = &entry{turn: make(chan struct{}, 1)}
+		c.entries[name] = e
+	}
+	if e.users++; e.expiry != nil {
+		e.expiry.Stop()
+		e.expiry = nil
+	}
+	return e
+}
+
+func (c *Cache) release(name string, e *entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e.users--; e.users > 0 {
+		return
+	}
+	var expiry *time.Timer
+	expiry = time.AfterFunc(idleLifetime, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.entries, name)
-	})}
-	return c.entries[name]
+		if e.expiry == expiry { // a user may have come while this function waited for the lock
+			delete(c.entries, name)
+		}
+	})
+	e.expiry = expiry
 }

@@ -1,6 +1,7 @@
 package document
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,6 +24,33 @@ func TestCacheKeepsOneVersionWhileItIsUsed(t *testing.T) {
 			if err != nil || built != step.builds || string(doc.Body()) != step.version {
 				t.Errorf("step %d: built %v, %v", i, built, err)
 			}
+		}
+	})
+}
+
+func TestCacheKeepsASlowBuildAndRunsNoSecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c Cache
+		var builds atomic.Int32
+		get := func() {
+			if _, err := c.Get("name", "a", func() (*Document, error) {
+				builds.Add(1)
+				time.Sleep(3 * idleLifetime)
+				return New("text/plain", nil), nil
+			}); err != nil {
+				t.Error(err)
+			}
+		}
+		go get()
+		time.Sleep(idleLifetime + 1)
+		get() // a client's retry
+		time.Sleep(idleLifetime - 1)
+		if get(); builds.Load() != 1 {
+			t.Errorf("%d builds, want 1", builds.Load())
+		}
+		time.Sleep(idleLifetime + 1)
+		if get(); builds.Load() != 2 {
+			t.Errorf("%d builds after an idle time, want 2", builds.Load())
 		}
 	})
 }
