@@ -189,6 +189,7 @@ func (x *externals) review(ctx context.Context) (f external.Findings) {
 		private := slices.SortedFunc(slices.Values(decisions[t].private), netip.Addr.Compare)
 		f.Resolved = append(f.Resolved, external.Answer{Target: t, Addresses: private[:min(len(private), external.MaxKeptAddresses)]})
 	}
+	f.Unresolved = external.First(external.MaxFindings, x.lookups.unresolved)
 	return f
 }
 

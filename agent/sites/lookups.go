@@ -40,6 +40,7 @@ type lookups struct {
 type lookup struct {
 	cancel context.CancelFunc
 	addrs  atomic.Pointer[[]netip.Addr] // nil until the first answer
+	failed atomic.Bool                  // the last lookup
 }
 
 // lookupShare paces the lookups of a namespace.
@@ -105,6 +106,16 @@ func (ls *lookups) keepResolving(ctx context.Context, host string, l *lookup, sh
 		if !ok || dnsErr.IsNotFound || failures >= maxFailures && l.addrs.Load() == nil {
 			l.addrs.Store(new(addrs[:min(len(addrs), maxAddresses)]))
 		}
+		l.failed.Store(err != nil)
 		ls.answered()
+	}
+}
+
+// unresolved yields the targets that have no address, because their lookups fail.
+func (ls *lookups) unresolved(yield func(external.Target) bool) {
+	for t, l := range ls.running {
+		if addrs := l.addrs.Load(); l.failed.Load() && (addrs == nil || len(*addrs) == 0) && !yield(t) {
+			return
+		}
 	}
 }

@@ -10,6 +10,8 @@ type Findings struct {
 	Refused []Refusal `json:"refused,omitempty"`
 	// Resolved answers the pending targets of the Record.
 	Resolved []Answer `json:"resolved,omitempty"`
+	// Unresolved are the targets without an address whose last lookup has failed.
+	Unresolved []Target `json:"unresolved,omitempty"`
 }
 
 // Refusal is a target of which the node may dial no address.
