@@ -1,19 +1,22 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/explain"
 	"github.com/holt-project/holt/server/scheduler"
 )
 
@@ -21,13 +24,15 @@ func newWhy() *cobra.Command {
 	var kubeconfig, namespace string
 	var probe bool
 	cmd := &cobra.Command{
-		Use:   "why pod/NAME | ingress/NAME",
-		Short: "Say why a pod has no node, or why a site does not answer, and what would help",
-		Long: `Say why a pod has no node, or why a site does not answer, and what would help.
+		Use:   "why KIND/NAME",
+		Short: "Say why an object does not work, and what would help",
+		Long: `Say why an object does not work, and what would help.
 
-For a pod: what speaks against each node, and which node misses the least.
-For an Ingress: its class, routes, endpoints, ports, certificates and DNS names.
-The object may be spelled as for kubectl, such as ing/NAME or pods NAME. The command needs the right to get it.`,
+The command follows the chain to the cause, such as from a Deployment to a pod and its claim. It also says what it has not checked.
+It takes pods, Deployments, StatefulSets, DaemonSets, ReplicaSets, ReplicationControllers, Jobs, CronJobs, Services,
+PersistentVolumeClaims, Ingresses, Gateways, their routes, and nodes.
+The object may be spelled as for kubectl, such as deploy/NAME or pods NAME. The command needs the right to get it.
+It shows other objects only if you may read them.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, name, err := parseWhyObject(args)
@@ -39,22 +44,15 @@ The object may be spelled as for kubectl, such as ing/NAME or pods NAME. The com
 				return err
 			}
 			defer c.Close()
-			object := url.PathEscape(namespace) + "/" + url.PathEscape(name)
-			if kind == "ingress" {
-				var e ingress.Explanation
-				if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: api.PathWhyIngress + object}, &e); err != nil {
-					return err
-				}
-				if probe {
-					siteProber{net.DefaultResolver.LookupHost, new(net.Dialer).DialContext}.probe(cmd.Context(), &e)
-				}
-				return printSite(cmd.OutOrStdout(), namespace, name, e)
-			}
-			var e scheduler.Explanation
-			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: api.PathWhy + object}, &e); err != nil {
+			d, err := fetchDiagnosis(cmd.Context(), c, kind, namespace, name)
+			if err != nil {
 				return err
 			}
-			return printExplanation(cmd.OutOrStdout(), e)
+			if probe {
+				siteProber{net.DefaultResolver.LookupHost, new(net.Dialer).DialContext}.probe(cmd.Context(), &d)
+			}
+			_, err = fmt.Fprint(cmd.OutOrStdout(), d.Text())
+			return err
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)
@@ -63,39 +61,54 @@ The object may be spelled as for kubectl, such as ing/NAME or pods NAME. The com
 	return cmd
 }
 
-// parseWhyObject returns the kind, "pod" or "ingress", and the name. It takes the spellings that kubectl takes and prints.
+// parseWhyObject returns the kind's singular and the name. It takes the spellings that kubectl takes and prints.
 func parseWhyObject(args []string) (kind, name string, err error) {
-	kind, name, _ = strings.Cut(strings.Join(args, "/"), "/")
-	if name != "" && !strings.Contains(name, "/") {
-		switch strings.ToLower(kind) {
-		case "po", "pod", "pods":
-			return "pod", name, nil
-		case "ing", "ingress", "ingresses", "ingress.networking.k8s.io", "ingresses.networking.k8s.io":
-			return "ingress", name, nil
-		}
+	word, name, _ := strings.Cut(strings.Join(args, "/"), "/")
+	if k, ok := diagnosis.KindNamed(word); ok && name != "" && !strings.Contains(name, "/") {
+		return k.Name, name, nil
 	}
-	return "", "", fmt.Errorf("%q is not pod/NAME or ingress/NAME; for other objects, run holt status or kubectl describe", strings.Join(args, " "))
+	var names []string
+	for _, k := range diagnosis.Kinds {
+		names = append(names, k.Name)
+	}
+	return "", "", fmt.Errorf("%q is not KIND/NAME with one of the kinds %s; for other objects, run holt status or kubectl describe",
+		strings.Join(args, " "), strings.Join(names, ", "))
 }
 
-func printExplanation(out io.Writer, e scheduler.Explanation) error {
-	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(w, "pod/%s in %s: %s\n", e.Name, e.Namespace, e.Status)
-	if len(e.Nodes) > 0 {
-		fmt.Fprint(w, "\nNODE\tVERDICT\tREASON\n")
-	}
-	for _, n := range e.Nodes {
-		if len(n.Refusals) == 0 {
-			fmt.Fprintf(w, "%s\tfits\t\n", n.Node)
-		}
-		for _, r := range n.Refusals {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", n.Node, r.Rule, strings.Join(r.Reasons, ", "))
+func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name string) (d diagnosis.Diagnosis, err error) {
+	query := url.Values{"kind": {kind}, "namespace": {namespace}, "name": {name}}
+	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: explain.Path, Query: query.Encode()}, &d)
+	// An older server refuses the path itself, so its error does not name the object.
+	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
+		if details := refusal.ErrStatus.Details; details == nil || details.Name != name {
+			return fetchFromOlderServer(ctx, c, kind, namespace, name)
 		}
 	}
-	if e.Nearest != "" {
-		fmt.Fprintf(w, "\nNode %s misses the least. What would help:\n", e.Nearest)
+	return d, err
+}
+
+// fetchFromOlderServer uses the routes of v0.2.0.
+func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace, name string) (d diagnosis.Diagnosis, err error) {
+	d = diagnosis.Diagnosis{Object: kind + "/" + name, Namespace: namespace, Unchecked: []string{"all that needs a server of this version"}}
+	object := url.PathEscape(namespace) + "/" + url.PathEscape(name)
+	switch kind {
+	case "pod":
+		var e scheduler.Explanation
+		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: api.PathWhy + object}, &e)
+		if d.State, d.Placement, d.Checked = e.Status, &e, []string{"the scheduler's filters"}; e.Nearest != "" {
+			d.Add(diagnosis.Finding{Severity: diagnosis.Error, Cause: "Node " + e.Nearest + " misses the least.", Next: strings.Join(e.Help, " ")})
+		}
+	case "ingress":
+		var e ingress.Explanation
+		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: api.PathWhyIngress + object}, &e)
+		d.State, d.Checked = fmt.Sprintf("served at %d addresses", len(e.Addresses)), []string{"routes", "endpoints", "certificates"}
+		d.Hosts, d.Addresses, d.Port = e.Hosts, e.Addresses, e.Port
+		for _, f := range e.Findings {
+			cause, next := f.Split()
+			d.Add(diagnosis.Finding{Severity: diagnosis.Error, Cause: cause, Next: next})
+		}
+	default:
+		err = errors.New("this server explains only pods and Ingresses: upgrade it, or run kubectl describe")
 	}
-	for _, h := range e.Help {
-		fmt.Fprintf(w, "- %s\n", h)
-	}
-	return w.Flush()
+	return d, err
 }

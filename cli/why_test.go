@@ -9,7 +9,9 @@ func TestWhyTakesTheSpellingsOfKubectl(t *testing.T) {
 	for line, want := range map[string]string{
 		"pod/web": "pod", "po/web": "pod", "pods web": "pod", "Pod/web": "pod",
 		"ingress/web": "ingress", "ing web": "ingress", "ingress.networking.k8s.io/web": "ingress",
-		"web": "", "pod/": "", "pod/web other": "", "pod/web/log": "", "service/web": "",
+		"web": "", "pod/": "", "pod/web other": "", "pod/web/log": "", "secret/web": "", "/web": "", "job.apps/web": "",
+		"deploy/web": "deployment", "deployment.apps/web": "deployment", "pvc web": "persistentvolumeclaim", "no/web": "node",
+		"httproutes.gateway.networking.k8s.io/web": "httproute",
 	} {
 		kind, name, err := parseWhyObject(strings.Fields(line))
 		if kind != want || (err == nil) != (want != "") || err == nil && name != "web" {

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"strconv"
@@ -11,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/diagnosis"
 )
 
 const (
@@ -25,39 +24,49 @@ type siteProber struct {
 	dial   func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-func (p siteProber) probe(ctx context.Context, e *ingress.Explanation) {
-	hosts, addresses := e.Hosts[:min(len(e.Hosts), maxProbes)], e.Addresses[:min(len(e.Addresses), maxProbes)]
-	results := make([]ingress.Explanation, len(hosts)+len(addresses))
+func (p siteProber) probe(ctx context.Context, d *diagnosis.Diagnosis) {
+	hosts, addresses := d.Hosts[:min(len(d.Hosts), maxProbes)], d.Addresses[:min(len(d.Addresses), maxProbes)]
+	results := make([]diagnosis.Finding, len(hosts)+len(addresses))
 	var wg sync.WaitGroup
 	for i, host := range hosts {
-		wg.Go(func() { p.probeHost(ctx, host, e, &results[i]) })
+		wg.Go(func() { results[i] = p.probeHost(ctx, host, d.Addresses) })
 	}
 	for i, address := range addresses {
 		wg.Go(func() {
-			if err := p.connect(ctx, address, e.Port); err != nil {
-				results[len(hosts)+i].Add("port", "the node at %s listens, but this machine cannot connect (%v): open port %d in the firewalls between them",
-					address, err, e.Port)
+			if err := p.connect(ctx, address, d.Port); err != nil {
+				results[len(hosts)+i] = diagnosis.Finding{Severity: diagnosis.Error,
+					Cause: fmt.Sprintf("the node at %s listens, but this machine cannot connect (%v)", address, err),
+					Next:  fmt.Sprintf("open port %d in the firewalls between them", d.Port)}
 			}
 		})
 	}
 	wg.Wait()
-	for _, r := range results {
-		e.Findings = append(e.Findings, r.Findings...)
+	for _, f := range results {
+		if f.Cause != "" {
+			d.Add(f)
+		}
+	}
+	if len(results) > 0 {
+		d.Checked = append(d.Checked, "DNS and connections from this machine")
 	}
 }
 
-func (p siteProber) probeHost(ctx context.Context, host string, site, result *ingress.Explanation) {
+// probeHost returns the zero Finding if the host leads to the site.
+func (p siteProber) probeHost(ctx context.Context, host string, addresses []string) diagnosis.Finding {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	found, err := p.lookup(ctx, strings.Replace(host, "*", "holt-why", 1))
-	foreign := slices.DeleteFunc(found, func(address string) bool { return slices.Contains(site.Addresses, address) })
+	foreign := slices.DeleteFunc(found, func(address string) bool { return slices.Contains(addresses, address) })
 	switch {
 	case err != nil:
-		result.Add("DNS", "%s has no address (%v): add A or AAAA records with the addresses that kubectl get ingress shows", host, err)
+		return diagnosis.Finding{Severity: diagnosis.Error, Cause: fmt.Sprintf("%s has no address in DNS (%v)", host, err),
+			Next: "add A or AAAA records with the addresses that kubectl get ingress shows"}
 	case len(foreign) > 0:
-		result.Add("DNS", "%s leads to %s, which no serving node has: correct the record, unless a load balancer or NAT forwards from there",
-			host, strings.Join(foreign, ", "))
+		return diagnosis.Finding{Severity: diagnosis.Warning,
+			Cause: fmt.Sprintf("%s leads to %s, which no serving node has", host, strings.Join(foreign, ", ")),
+			Next:  "correct the DNS record, unless a load balancer or NAT forwards from there"}
 	}
+	return diagnosis.Finding{}
 }
 
 func (p siteProber) connect(ctx context.Context, address string, port uint16) error {
@@ -68,22 +77,4 @@ func (p siteProber) connect(ctx context.Context, address string, port uint16) er
 		return err
 	}
 	return conn.Close()
-}
-
-func printSite(out io.Writer, namespace, name string, e ingress.Explanation) error {
-	var text strings.Builder
-	fmt.Fprintf(&text, "ingress/%s in %s: ", name, namespace)
-	if len(e.Addresses) == 0 {
-		text.WriteString("no node serves it\n")
-	} else {
-		fmt.Fprintf(&text, "served at port %d of %s\n", e.Port, strings.Join(e.Addresses[:min(len(e.Addresses), maxProbes)], ", "))
-	}
-	for _, f := range e.Findings {
-		fmt.Fprintf(&text, "- %s: %s\n", f.Topic, f.Message)
-	}
-	if len(e.Findings) == 0 {
-		text.WriteString("No problem was found. If requests still fail, check the pods' logs and the namespace's NetworkPolicies.\n")
-	}
-	_, err := io.WriteString(out, text.String())
-	return err
 }

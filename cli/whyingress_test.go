@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/diagnosis"
 )
 
 func TestWhyProbesASite(t *testing.T) {
@@ -26,15 +26,15 @@ func TestWhyProbesASite(t *testing.T) {
 			return conn, nil
 		},
 	}
-	e := ingress.Explanation{Hosts: []string{"*.good", "moved", "unknown"}, Addresses: []string{"192.0.2.1", "192.0.2.2"}, Port: 443}
+	e := diagnosis.Diagnosis{Hosts: []string{"*.good", "moved", "unknown"}, Addresses: []string{"192.0.2.1", "192.0.2.2"}, Port: 443}
 	p.probe(t.Context(), &e)
-	var out strings.Builder
-	if err := printSite(&out, "default", "site", e); err != nil || len(e.Findings) != 3 {
-		t.Error(err, e.Findings)
+	out := e.Text()
+	if len(e.Findings) != 3 {
+		t.Error(e.Findings)
 	}
-	for _, want := range []string{"- DNS: moved leads to 198.51.100.1", "- DNS: unknown has no address", "- port: the node at 192.0.2.2"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in\n%s", want, &out)
+	for _, want := range []string{"- warning: moved leads to 198.51.100.1", "- error: unknown has no address", "- error: the node at 192.0.2.2"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("no %q in\n%s", want, out)
 		}
 	}
 }

@@ -35,6 +35,7 @@ import (
 	"github.com/holt-project/holt/server/bootstrap"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/customresources"
+	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/explain"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
@@ -92,7 +93,8 @@ type routes struct {
 
 // newRoutes lists Holt's own paths.
 func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed, reporter *status.Reporter,
-	plans *plan.Handler, upgrader, scrapes http.Handler, issuer *tokens.Authority) routes {
+	plans *plan.Handler, upgrader, scrapes http.Handler, users access, services *serviceclient.Pool) routes {
+	diagnoses := diagnosis.Config{NoSites: site.Off, HostClaims: site.HostClaims(), DNS: cfg.serviceAddress(DNSAddress), Listens: services.Listens}
 	joins := newJoins(cfg, m.state(), m.gossip, m.keys)
 	extra := map[string]http.Handler{
 		join.PathCA:         http.HandlerFunc(joins.CA),
@@ -102,18 +104,19 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 		join.PathKeys:       http.HandlerFunc(joins.Keys),
 		join.PathMembers:    newMembers(m.kinds, m.store, m.raft, m.servers(), cfg.Log),
 		join.PathStatus:     membership.Status(reporter.Own),
-		overview.Path:       reporter.Overview(site.FeedSources(), m.servers()),
+		overview.Path:       reporter.Overview(site.FeedSources(), diagnoses, services, m.servers()),
 		keyring.PathKeys:    m.keyring.Handler(),
 		api.PathWhy:         explain.Pods(m.state()),
-		api.PathWhyIngress:  explain.Ingresses(m.state(), site.Off, site.HostClaims()),
+		api.PathWhyIngress:  explain.Ingresses(m.state(), diagnoses),
 		upgrade.Path:        upgrader,
 		pathMetrics:         scrapes,
 	}
 	maps.Copy(extra, m.backups.Routes())
-	maps.Copy(extra, issuer.Documents(m.store.View))
+	maps.Copy(extra, users.tokens.Documents(m.store.View))
 	return routes{extra, map[string]func(http.ResponseWriter, *http.Request, auth.User){
-		feed.Path: sites.Stream(siteFeed),
-		plan.Path: plans.Serve,
+		feed.Path:    sites.Stream(siteFeed),
+		plan.Path:    plans.Serve,
+		explain.Path: explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve,
 	}}
 }
 

@@ -2,15 +2,20 @@ package server_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	"github.com/holt-project/holt/server/scheduler"
 )
 
@@ -59,6 +64,75 @@ func TestWhy(t *testing.T) {
 	for _, path := range []string{"/holt/v1/why/kube-system/p", "/holt/v1/why/default/p/log", "/holt/v1/why/default", "/holt/v1/why/", "/holt/v1/why/default/../p"} {
 		if code := ask(path); code == http.StatusOK {
 			t.Errorf("%s is answered", path)
+		}
+	}
+}
+
+// A diagnosis quotes only objects that its caller may read, and names the gaps.
+func TestDiagnosisFollowsTheCallersRights(t *testing.T) {
+	t.Parallel()
+	c := config(t, "s1")
+	run(t, c)
+	cl := api(t, c)
+	create := func(resource schema.GroupVersionResource, obj client.Object) {
+		t.Helper()
+		if err := cl.Create(t.Context(), resource, obj); err != nil && !apierrors.IsAlreadyExists(err) {
+			t.Fatal(err)
+		}
+	}
+	named := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "default", Name: name} }
+	create(accounts, &corev1.ServiceAccount{ObjectMeta: named("robot")})
+	create(secrets, &corev1.Secret{ObjectMeta: named("users"), StringData: map[string]string{"auth": "ann:$6$a$b"}})
+	create(services, &corev1.Service{ObjectMeta: named("web"),
+		Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "wanted"}, Ports: []corev1.ServicePort{{Port: 80}}}})
+	pod := hungry("p")
+	pod.Labels = map[string]string{"app": "hidden"}
+	create(pods, pod)
+	create(networkingv1.SchemeGroupVersion.WithResource("ingresses"), ingresstest.New("site", "Prefix h.example/ web", "auth-type: basic", "auth-secret: users"))
+
+	token := tokenFor(t, cl)
+	ask := func() (int, string) {
+		code, body := bearing(t, c, token, http.MethodGet, "/holt/v1/diagnosis?kind=ing&namespace=default&name=site")
+		return code, string(body)
+	}
+	if code, body := ask(); code != http.StatusForbidden {
+		t.Fatalf("without a right to the Ingress: %d %s", code, body)
+	}
+	grants := []struct{ resources, reveals, gap string }{
+		{"ingresses", "no ready node", "service/web in default, which you may not get"},
+		{"services,endpointslices", "has no ready endpoint", "pods in default, which you may not list"},
+		{"pods", "app=hidden", "secret/users in default, which you may not get"},
+		{"secrets", "line 1 has no hash", ""},
+	}
+	for i, g := range grants {
+		name := fmt.Sprint("grant-", i)
+		create(rbacv1.SchemeGroupVersion.WithResource("roles"), &rbacv1.Role{ObjectMeta: named(name),
+			Rules: []rbacv1.PolicyRule{{APIGroups: []string{"*"}, Resources: strings.Split(g.resources, ","), Verbs: []string{"get", "list"}}}})
+		create(rbacv1.SchemeGroupVersion.WithResource("rolebindings"), &rbacv1.RoleBinding{ObjectMeta: named(name),
+			RoleRef:  rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: name},
+			Subjects: []rbacv1.Subject{{Kind: rbacv1.ServiceAccountKind, Namespace: "default", Name: "robot"}}})
+		var body string
+		eventually(t, func() bool {
+			_, body = ask()
+			return strings.Contains(body, g.reveals)
+		})
+		if !strings.Contains(body, g.gap) {
+			t.Errorf("with %s, the gap %q is not named: %s", g.resources, g.gap, body)
+		}
+		for _, later := range grants[i+1:] {
+			if strings.Contains(body, later.reveals) {
+				t.Errorf("without %s, the answer has %q", later.resources, later.reveals)
+			}
+		}
+	}
+	_, body := bearing(t, c, token, http.MethodGet, "/holt/v1/why-ingress/default/site")
+	if text := string(body); !strings.Contains(text, `"topic":"endpoints"`) || strings.Contains(text, "hidden") || strings.Contains(text, "line 1") {
+		t.Errorf("the older route answers %s", text)
+	}
+	for query, want := range map[string]int{"kind=pod&namespace=default&name=q": http.StatusNotFound, "kind=pod&namespace=kube-system&name=q": http.StatusForbidden,
+		"kind=node&namespace=default&name=q": http.StatusForbidden, "kind=secret&namespace=default&name=users": http.StatusBadRequest, "kind=pod&name=p": http.StatusBadRequest} {
+		if code, body := bearing(t, c, token, http.MethodGet, "/holt/v1/diagnosis?"+query); code != want {
+			t.Errorf("%s: %d %s, want %d", query, code, body, want)
 		}
 	}
 }

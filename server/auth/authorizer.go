@@ -39,8 +39,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, "" // the handler checks the connection's certificate
 	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
 		return true, "" // the feed is empty for a node that serves no sites
-	case !a.ResourceRequest && a.Path == "/holt/v1/plan" && a.Verb == "post":
-		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), "" // each object of a plan is authorized
+	case !a.ResourceRequest && (a.Path == "/holt/v1/plan" && a.Verb == "post" || a.Path == "/holt/v1/diagnosis" && a.Verb == "get"):
+		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), "" // the handlers authorize each object
 	case !a.ResourceRequest && a.Path == "/holt/v1/overview" && a.Verb == "get": // the report quotes objects of many kinds
 		if allowed, _ = z.Authorize(ctx, Attributes{User: a.User, ResourceRequest: true, Verb: "list", Group: "*", Resource: "*"}); !allowed {
 			reason = "holt status needs the right to list all resources, as in the role cluster-admin"

@@ -1,6 +1,9 @@
-// Package explain serves the routes of holt why, for pods and Ingresses. The scheduler and the ingress controller make the
-// explanations.
+// Package explain serves the routes of holt why. Package diagnosis makes the answers.
 //
-// Any server can answer, because the answer depends only on the state. The API has authorized each request as a get of
-// the object. Any goroutine may use the handlers.
+//	Path                 any kind; the handler authorizes each object that the answer quotes
+//	api.PathWhy          a pod's placement, for the commands of v0.1.0 and v0.2.0
+//	api.PathWhyIngress   an Ingress, for the command of v0.2.0
+//
+// The API has authorized a request to the older routes as a get of the object. Any server can answer, and any goroutine may
+// use the handlers.
 package explain

@@ -1,7 +1,8 @@
 package explain
 
 import (
-	"encoding/json"
+	"cmp"
+	"context"
 	"net/http"
 	"strings"
 	"time"
@@ -12,8 +13,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/raftlog"
 	"github.com/holt-project/holt/server/scheduler"
 )
@@ -23,32 +26,38 @@ type handler struct {
 	state    raftlog.State
 	prefix   string
 	resource schema.GroupResource
-	explain  func(fsm.View, fsm.Value) any
+	explain  func(context.Context, fsm.View, *fsm.Object) any
 }
 
 // Pods serves api.PathWhy.
 func Pods(st raftlog.State) http.Handler {
-	return handler{st, api.PathWhy, corev1.Resource("pods"), func(v fsm.View, pod fsm.Value) any {
-		return scheduler.Explain(v, pod.(*corev1.Pod))
+	return handler{st, api.PathWhy, corev1.Resource("pods"), func(_ context.Context, v fsm.View, o *fsm.Object) any {
+		return scheduler.Explain(v, o.Value.(*corev1.Pod))
 	}}
 }
 
-// Ingresses serves api.PathWhyIngress.
-func Ingresses(st raftlog.State, noSites bool, claims []ingress.HostClaims) http.Handler {
-	return handler{st, api.PathWhyIngress, networkingv1.Resource("ingresses"), func(v fsm.View, in fsm.Value) any {
-		if noSites {
-			return ingress.Explanation{Findings: []ingress.Finding{{Topic: "class",
-				Message: "the servers run with --sites=false: remove the flag, or ask the cluster's own ingress controller"}}}
+// Ingresses serves api.PathWhyIngress. It knows no user, so it follows an Ingress only to its Services and their endpoints.
+func Ingresses(st raftlog.State, cfg diagnosis.Config) http.Handler {
+	cfg.Listens = nil
+	may := func(_ string, k fsm.Key) bool {
+		return k.Resource == "services" || k.Resource == "endpointslices.discovery.k8s.io"
+	}
+	return handler{st, api.PathWhyIngress, networkingv1.Resource("ingresses"), func(ctx context.Context, v fsm.View, o *fsm.Object) any {
+		d := (&diagnosis.Examiner{Config: cfg, View: v, Now: time.Now(), May: may}).Examine(ctx, o)
+		e := ingress.Explanation{Hosts: d.Hosts, Addresses: d.Addresses, Port: d.Port}
+		for _, f := range d.Findings {
+			e.Findings = append(e.Findings, ingress.Finding{Topic: cmp.Or(f.Topic, "endpoints"), Message: f.Reason() + ": " + f.Next})
 		}
-		return ingress.Explain(v, in.(*networkingv1.Ingress), time.Now(), claims...)
+		if len(e.Findings)+len(e.Addresses) == 0 {
+			e.Findings = []ingress.Finding{{Topic: "class", Message: d.State + ": ask that controller"}}
+		}
+		return e
 	}}
 }
 
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	code, answer := h.answer(r)
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(answer) // a client that went away needs no answer
+	admin.WriteJSON(w, code, answer)
 }
 
 func (h handler) answer(r *http.Request) (int, any) {
@@ -64,7 +73,7 @@ func (h handler) answer(r *http.Request) (int, any) {
 	if !ok {
 		return failure(apierrors.NewNotFound(h.resource, name))
 	}
-	return http.StatusOK, h.explain(v, o.Value)
+	return http.StatusOK, h.explain(r.Context(), v, o)
 }
 
 func failure(err *apierrors.StatusError) (int, any) {

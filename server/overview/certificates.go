@@ -23,6 +23,20 @@ import (
 // A certificate ends soon in its last three weeks. A short-lived certificate does in its last quarter.
 const soon = 21 * 24 * time.Hour
 
+// cause is why a certificate is not as desired.
+type cause struct {
+	reason, command string
+	// stuck says that waiting will probably not help.
+	stuck bool
+}
+
+func (c cause) severity() Severity {
+	if c.stuck {
+		return Error
+	}
+	return Warning
+}
+
 // certificateSecrets returns the TLS Secrets of sites, sorted. Some may be missing.
 func certificateSecrets(in Input) []fsm.Key {
 	keys := map[fsm.Key]bool{}

@@ -22,7 +22,7 @@ func TestKeys(t *testing.T) {
 		}
 		c.Put(secret)
 		got := ""
-		for _, p := range Build(input(c)).Problems {
+		for _, p := range Build(t.Context(), input(c)).Problems {
 			got += p.Command
 		}
 		if got != tc.want {

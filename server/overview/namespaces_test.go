@@ -11,7 +11,7 @@ func TestANamespaceNearItsLimit(t *testing.T) {
 		c := cluster(t, `services a spec: {}`, `services b spec: {}`,
 			`namespaces default metadata: {annotations: {limits.holt.dev/services: "`+limit+`"}}`)
 		got := ""
-		for _, p := range Build(input(c)).Problems {
+		for _, p := range Build(t.Context(), input(c)).Problems {
 			got += p.Command
 		}
 		if got != want {

@@ -23,6 +23,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/serviceclient"
 	"github.com/holt-project/holt/server/sites/acmestate"
 )
 
@@ -35,7 +36,8 @@ func cluster(t *testing.T, objects ...string) *controllertest.Cluster {
 	t.Helper()
 	c := controllertest.New(t)
 	for _, line := range append([]string{
-		`nodes n1 status: {allocatable: {cpu: 4, memory: 8Gi, pods: 10}, nodeInfo: {containerRuntimeVersion: "holt://v1"}, ` + isReady + `}`,
+		`nodes n1 metadata: {annotations: {holt.dev/sites: '{"ports":[80,443]}'}}, status: {addresses: [{type: InternalIP, address: 192.0.2.1}], ` +
+			`allocatable: {cpu: 4, memory: 8Gi, pods: 10}, nodeInfo: {containerRuntimeVersion: "holt://v1"}, ` + isReady + `}`,
 		`ingressclasses.networking.k8s.io holt spec: {controller: ` + ingress.Controller + `}`,
 	}, objects...) {
 		parts := strings.SplitN(line, " ", 3)
@@ -71,7 +73,7 @@ func input(c *controllertest.Cluster) Input {
 
 func tlsSecret(t *testing.T, lifetime, left time.Duration) *corev1.Secret {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	template := &x509.Certificate{NotBefore: now.Add(left - lifetime), NotAfter: now.Add(left)}
+	template := &x509.Certificate{DNSNames: []string{"a.test"}, NotBefore: now.Add(left - lifetime), NotAfter: now.Add(left)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	testkit.Must(t, err)
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
@@ -84,7 +86,7 @@ func tlsSecret(t *testing.T, lifetime, left time.Duration) *corev1.Secret {
 func wantProblems(t *testing.T, in Input, want ...string) {
 	t.Helper()
 	var got []string
-	for _, p := range Build(in).Problems {
+	for _, p := range Build(t.Context(), in).Problems {
 		got = append(got, fmt.Sprintf("%s %s: %s $ %s", p.Severity, p.Object, p.Reason, p.Command))
 	}
 	for i := range max(len(got), len(want)) {
@@ -102,7 +104,7 @@ func TestScreen(t *testing.T) {
 		`pods shop-1 `+ownedBy("ReplicaSet", "set")+`spec: {nodeName: n1, containers: [{name: c}]}, status: {containerStatuses: [{name: c, `+
 			`state: {waiting: {reason: CrashLoopBackOff}}, lastState: {terminated: {exitCode: 137, reason: OOMKilled}}}]}`)
 	c.Put(tlsSecret(t, 90*day, 61*day))
-	want := `ERROR    deployment/shop in default: 1/2 ready: container c keeps ending with code 137: OOMKilled
+	want := `ERROR    deployment/shop in default: 1/2 ready: pod/shop-1: container c keeps ending with code 137: OOMKilled
          $ kubectl logs shop-1 -c c --previous -n default
 WARNING  node/n1: 95% of its cpu requested
          $ kubectl describe node/n1
@@ -117,7 +119,7 @@ Last backup     3h ago
 Versions        servers: v1 (3); nodes: v1 (1)
 Seen by         s1 at 2030-01-01 00:00:00 UTC
 `
-	if diff := cmp.Diff(want, Build(input(c)).Text(false)); diff != "" {
+	if diff := cmp.Diff(want, Build(t.Context(), input(c)).Text(false)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -129,7 +131,7 @@ func TestProblemsOfObjects(t *testing.T) {
 		{"warning node/n2: is cordoned", `nodes n2 spec: {unschedulable: true}, status: {` + isReady + `}`},
 		{"warning node/n2: sites cannot use port 80: taken", `nodes n2 metadata: {annotations: {holt.dev/sites: '{"blocked":{"80":"taken"}}'}}, status: {` + isReady + `}`},
 		{"error pod/p: no node: full $ holt why pod/p -n default", `pods p status: {conditions: [{type: PodScheduled, reason: Unschedulable, message: full}]}`},
-		{"error pod/p: ErrImagePull", `pods p spec: {nodeName: n1}, status: {initContainerStatuses: [{state: {waiting: {reason: ErrImagePull}}}]}`},
+		{"error pod/p: container c: ErrImagePull", `pods p spec: {nodeName: n1, initContainers: [{name: c}]}, status: {initContainerStatuses: [{name: c, state: {waiting: {reason: ErrImagePull}}}]}`},
 		{"error deployment/d: 0/1 ready: quota", `deployments.apps d status: {conditions: [{type: ReplicaFailure, status: "True", message: quota}]}`},
 		{"warning deployment/d: 1/1 ready, 1 to update", `deployments.apps d status: {replicas: 2, updatedReplicas: 1, readyReplicas: 1}`},
 		{"warning daemonset/d: 1/2 ready", `daemonsets.apps d status: {desiredNumberScheduled: 2, numberReady: 1}`},
@@ -141,10 +143,13 @@ func TestProblemsOfObjects(t *testing.T) {
 		{"warning cluster: some nodes run another version than the servers: v0 (1) $ holt upgrade",
 			`nodes n2 status: {nodeInfo: {containerRuntimeVersion: "holt://v0"}, ` + isReady + `}`},
 		{"error service/s: waits for an address: taken", `services s spec: {type: LoadBalancer}, status: {conditions: [{type: LoadBalancerReady, status: "False", message: taken}]}`},
-		{"error ingress/web: no class serves it", `ingresses.networking.k8s.io web spec: {ingressClassName: gone}`},
-		{"error ingress/web: no node serves it $ holt why ingress/web -n default", site},
-		{"error ingress/web: the Service web does not exist", site + ", " + hasAddress},
-		{"error ingress/web: the Service web has no ready endpoint", site + ", " + hasAddress, `services web spec: {ports: [{port: 80}]}`},
+		{"error ingress/web: the class gone does not exist", `ingresses.networking.k8s.io web spec: {ingressClassName: gone}`},
+		{"error ingress/web: all paths answer 503", site + `, metadata: {annotations: {nginx.ingress.kubernetes.io/auth-type: digest}}`, `services web spec: {type: ExternalName, externalName: a.test}`},
+		{"error ingress/web: service/web: does not exist $ holt why ingress/web -n default", site + ", " + hasAddress},
+		{"error ingress/web: service/web: has no ready endpoint", site + ", " + hasAddress, `services web spec: {ports: [{port: 80}]}`},
+		{"warning pod/p: container c keeps ending with code 1", `pods p spec: {nodeName: n1, containers: [{name: c}]}, status: {` + isReady +
+			`, containerStatuses: [{name: c, ready: true, restartCount: 3, lastState: {terminated: {exitCode: 1, finishedAt: "2029-12-31T23:59:00Z"}}}]}`},
+		{"error pod/p: its agent has not reported", `pods p spec: {nodeName: n1}, status: {conditions: [{type: Ready, status: "False", reason: NodeNotReady}]}`},
 		{"error secret/tls: no certificate, and ACME is off", secureSite},
 		{"error secret/tls: unusable certificate", secureSite, `secrets tls data: {}`},
 	} {
@@ -158,7 +163,7 @@ func TestWhatIsNoProblem(t *testing.T) {
 		`jobs.batch paused spec: {suspend: true}`, `jobs.batch busy status: {active: 1}`, `pods p metadata: {deletionTimestamp: "2029-12-31T23:59:00Z"}`,
 		`cronjobs.batch c status: {lastSuccessfulTime: "2029-02-01T00:00:00Z"}`, `jobs.batch j `+ownedBy("CronJob", "c")+hasFailed,
 		site+", "+hasAddress, `services web spec: {type: LoadBalancer, ports: [{port: 80}]}, `+hasAddress,
-		`endpointslices.discovery.k8s.io e metadata: {labels: {kubernetes.io/service-name: web}}, endpoints: [{}]`)))
+		`endpointslices.discovery.k8s.io e metadata: {labels: {kubernetes.io/service-name: web}}, ports: [{port: 8080}], endpoints: [{}]`)))
 }
 
 func TestProblemsOfServers(t *testing.T) {
@@ -182,18 +187,29 @@ func TestCertificatesThatEnd(t *testing.T) {
 	wantProblems(t, input(c), "warning secret/tls: the certificate ends in 20d: Refused. $ holt why ingress/web -n default")
 }
 
-func TestConditionsOfGateways(t *testing.T) {
-	for status, want := range map[string]string{
-		`null`: "no controller has accepted it",
-		`{parents: [{conditions: [{type: Accepted, status: "True"}, {type: Conflicted, status: "False"}]}]}`:                         "",
-		`{conditions: [{type: Programmed, status: "False"}], listeners: [{name: l, conditions: [{type: ResolvedRefs, reason: R}]}]}`: "l: R",
-	} {
-		var content map[string]any
-		testkit.Must(t, yaml.Unmarshal([]byte("status: "+status), &content))
-		if got := gatewayReason(content); got != want {
-			t.Errorf("%s: got %q, want %q", status, got, want)
-		}
+// webhookAnswers has the result of a connection by the name of the Service. Other Services do not answer.
+type webhookAnswers map[string]error
+
+func (w webhookAnswers) Check(ctx context.Context, t serviceclient.Target) error {
+	if err, ok := w[t.Service.Name]; ok {
+		return err
 	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestWebhooks(t *testing.T) {
+	hook := func(name, policy string) string {
+		return fmt.Sprintf(`{name: %s, failurePolicy: %s, rules: [{}], clientConfig: {service: {namespace: default, name: %[1]s}}}`, name, policy)
+	}
+	in := input(cluster(t, `services down spec: {}`, `mutatingwebhookconfigurations.admissionregistration.k8s.io m webhooks: [`+
+		strings.Join([]string{hook("up", "Fail"), hook("down", "Fail"), hook("down", "Ignore"), hook("slow", "Fail")}, ",")+`]`))
+	in.Webhooks = webhookAnswers{"up": nil, "down": errors.New("refused")}
+	const object = " mutatingwebhookconfiguration/m: the webhook "
+	synctest.Test(t, func(t *testing.T) {
+		wantProblems(t, in, "error"+object+"down cannot be reached, so the writes that it covers fail: refused $ holt why service/down -n default",
+			"warning"+object+"down cannot be reached, so writes pass without it", "warning"+object+"slow has not answered within 3s")
+	})
 }
 
 func TestManyProblemsFitOnAScreen(t *testing.T) {
@@ -202,7 +218,7 @@ func TestManyProblemsFitOnAScreen(t *testing.T) {
 		c.Put(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("lost-", i)},
 			Status: corev1.NodeStatus{NodeInfo: corev1.NodeSystemInfo{ContainerRuntimeVersion: fmt.Sprint(i)}}})
 	}
-	r := Build(input(c))
+	r := Build(t.Context(), input(c))
 	data, err := json.Marshal(r)
 	testkit.Must(t, err)
 	if text := r.Text(false); strings.Count(text, "\n") > 24 || !strings.Contains(text, "ingress/web") || !strings.Contains(text, "and 2996 more") || len(data) > 10<<10 {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/holt-project/holt/server/diagnosis"
 )
 
 // Six problems and the summary make 24 lines.
@@ -27,7 +29,7 @@ func (r *Report) Text(all bool) string {
 		if p.Namespace != "" {
 			p.Object += " in " + p.Namespace
 		}
-		fmt.Fprintf(&b, "%-8s %s: %s\n         $ %s\n", strings.ToUpper(string(p.Severity)), p.Object, oneLine(p.Reason, width), p.Command)
+		fmt.Fprintf(&b, "%-8s %s: %s\n         $ %s\n", strings.ToUpper(string(p.Severity)), p.Object, diagnosis.OneLine(p.Reason, width), p.Command)
 	}
 	switch more := r.Errors + r.Warnings - len(problems); {
 	case len(problems) == 0:
@@ -66,6 +68,7 @@ func (r *Report) writeSummary(b *strings.Builder) {
 	count("Pods", r.Pods, "ready")
 	count("Load balancers", r.LoadBalancers, "ready")
 	count("Sites", r.Sites, "served")
+	count("API extensions", r.Extensions, "reachable")
 	valid, backup, versions, source := "valid", "no scheduled backup found", "servers: "+tally(serverVersions(r.Servers)), ""
 	if !r.NextExpiry.IsZero() {
 		valid += "; the next ends in " + duration.HumanDuration(r.NextExpiry.Sub(r.Time))

@@ -2,13 +2,14 @@ package overview
 
 import (
 	"cmp"
+	"context"
 	"iter"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
@@ -18,16 +19,18 @@ const Path = "/holt/v1/overview"
 const (
 	// maxProblems bounds the listed problems of one area and severity.
 	maxProblems = 50
-	maxReason   = 1000
+	maxReason   = diagnosis.MaxText
+	// connectTimeout bounds the connections of one area, to webhooks or to pods.
+	connectTimeout = 3 * time.Second
 )
 
 // Severity is Error if something does not work, and Warning if it is at risk or in progress.
-type Severity string
+type Severity = diagnosis.Severity
 
 // The severities, which sort by their names.
 const (
-	Error   Severity = "error"
-	Warning Severity = "warning"
+	Error   = diagnosis.Error
+	Warning = diagnosis.Warning
 )
 
 // Report is the state of a cluster as one server sees it.
@@ -48,6 +51,8 @@ type Report struct {
 	LoadBalancers Count    `json:"loadBalancers"`
 	Sites         Count    `json:"sites"`
 	Certificates  Count    `json:"certificates"`
+	// Extensions counts webhooks, and APIServices of other servers.
+	Extensions Count `json:"extensions"`
 	// Requested is the percentage of the ready nodes' cpu, memory and pods that pods request.
 	Requested map[string]int `json:"requested"`
 	// NextExpiry is the earliest end of a valid certificate.
@@ -89,17 +94,26 @@ type Input struct {
 	Servers        []Server
 	View           fsm.View
 	// Sites select the objects that sites use.
-	Sites []sitefeed.Source
-	Now   time.Time
+	Sites     []sitefeed.Source
+	Diagnoses diagnosis.Config
+	Webhooks  Webhooks
+	Now       time.Time
+
+	ctx      context.Context // of the area that is being checked
+	examiner *diagnosis.Examiner
 }
 
-// Build is pure. Errors come first. The areas take turns, so that many problems of one area hide no other area.
-func Build(in Input) *Report {
+// Build makes the report. Errors come first. The areas take turns, so that many problems of one area hide no other area.
+func Build(ctx context.Context, in Input) *Report {
+	in.examiner = &diagnosis.Examiner{Config: in.Diagnoses, View: in.View, Now: in.Now, Survey: true}
 	r := &Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers, Problems: []Problem{}}
-	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkNamespaces, checkWorkloads, checkLoadBalancers,
-		checkSites, checkKeptHosts, checkCertificates, checkBackups, checkKeys, checkDeletions} {
+	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkWebhooks, checkAPIServices, checkNamespaces,
+		checkWorkloads, checkClaims, checkLoadBalancers, checkSites, checkKeptHosts, checkCertificates, checkBackups, checkKeys, checkDeletions} {
 		r.listed = map[Severity]int{}
+		var cancel context.CancelFunc
+		in.ctx, cancel = context.WithTimeout(ctx, connectTimeout)
 		check(r, in)
+		cancel()
 	}
 	slices.SortStableFunc(r.Problems, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), a.position-b.position)
@@ -109,28 +123,56 @@ func Build(in Input) *Report {
 
 // add notes a problem. It appends the namespace to the command.
 func (r *Report) add(s Severity, namespace, object, reason, command string) {
-	if s == Error {
+	r.addProblem(Problem{Severity: s, Object: object, Namespace: namespace, Reason: reason, Command: inNamespace(command, namespace)})
+}
+
+func inNamespace(command, namespace string) string {
+	if namespace == "" {
+		return command
+	}
+	return command + " -n " + namespace
+}
+
+func (r *Report) addProblem(p Problem) {
+	if p.Severity == Error {
 		r.Errors++
 	} else {
 		r.Warnings++
 	}
-	if r.listed[s]++; r.listed[s] > maxProblems {
-		return
+	if r.listed[p.Severity]++; r.listed[p.Severity] <= maxProblems {
+		p.Reason, p.position = diagnosis.OneLine(p.Reason, maxReason), r.listed[p.Severity]
+		r.Problems = append(r.Problems, p)
 	}
-	if namespace != "" {
-		command += " -n " + namespace
-	}
-	r.Problems = append(r.Problems, Problem{s, object, namespace, oneLine(reason, maxReason), command, r.listed[s]})
 }
 
-// oneLine removes what could control a terminal, because containers and nodes write the messages.
-func oneLine(text string, limit int) string {
-	words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	line := []rune(strings.Join(words, " "))
-	if len(line) > limit {
-		line = append(line[:limit-1], '…')
+// examine lists an object's first finding. It reports whether the object has no finding.
+func (r *Report) examine(in Input, o *fsm.Object, withState bool) bool {
+	d := in.examiner.Examine(in.ctx, o)
+	if len(d.Findings) == 0 {
+		return true
 	}
-	return string(line)
+	reason := d.Findings[0].Reason()
+	if withState && !strings.HasPrefix(reason, d.State) {
+		reason = joined(d.State, reason)
+	}
+	r.addFinding(d, d.Findings[0], reason)
+	return false
+}
+
+func (r *Report) addFinding(d diagnosis.Diagnosis, f diagnosis.Finding, reason string) {
+	r.addProblem(Problem{Severity: f.Severity, Object: d.Object, Namespace: d.Namespace, Reason: reason,
+		Command: cmp.Or(f.Command, inNamespace("holt why "+d.Object, d.Namespace))})
+}
+
+// objects yields a resource's objects that are not being deleted.
+func objects(v fsm.View, resource string) iter.Seq[*fsm.Object] {
+	return func(yield func(*fsm.Object) bool) {
+		for o := range v.List(resource, "") {
+			if o.Value.GetDeletionTimestamp() == nil && !yield(o) {
+				return
+			}
+		}
+	}
 }
 
 // list yields a resource's objects that are not being deleted.

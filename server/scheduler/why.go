@@ -75,11 +75,14 @@ func (e *Explanation) evaluate(cache *clusterCache, pod *corev1.Pod) {
 		}
 		e.Nodes = append(e.Nodes, verdict)
 	}
-	switch {
+	switch volumes := volumesOf(cache.view, pod); {
 	case len(pod.Spec.SchedulingGates) > 0:
 		e.Status = fmt.Sprintf("It waits until its scheduling gates are removed: %s.", gateNames(pod))
 	case len(cache.order) == 0:
 		e.Status = "There are no nodes."
+	case admitted > 0 && volumes != nil && len(volumes.delayed) > 0:
+		e.Status = fmt.Sprintf("It is placed only when its claim %s has a volume. Apart from that, %d of %d nodes admit it.",
+			volumes.delayed[0].Name, admitted, len(cache.order))
 	case admitted > 0 && pod.Status.NominatedNodeName != "":
 		e.Status = fmt.Sprintf("%d of %d nodes admit it; it is promised %s.", admitted, len(cache.order), pod.Status.NominatedNodeName)
 	case admitted > 0:
@@ -136,6 +139,9 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 		return []string{"Use another hostPort, or none: a Service reaches pods without."}
 	case "NodeResourcesFit":
 		return lacks(cache, slot, pod)
+	case "VolumeBinding":
+		return []string{"Give the pod claims that this node can use (" + strings.Join(c.why(slot), ", ") +
+			"): create a volume that fits, or free the claim or its node."}
 	case "PodTopologySpread":
 		return []string{"Add a node in the domain with the fewest of the pods, raise maxSkew, or make the constraint ScheduleAnyway."}
 	case "InterPodAffinity":

@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/overview"
 	"github.com/holt-project/holt/server/sites/sitefeed"
 )
@@ -21,7 +22,7 @@ import (
 const overviewTimeout = 2 * time.Second
 
 // Overview serves the report of holt status. The API admits only users that may list all resources.
-func (r *Reporter) Overview(sites []sitefeed.Source, peers http.RoundTripper) http.Handler {
+func (r *Reporter) Overview(sites []sitefeed.Source, diagnoses diagnosis.Config, webhooks overview.Webhooks, peers http.RoundTripper) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+overview.Path, func(w http.ResponseWriter, req *http.Request) {
 		ctx, cancel := context.WithTimeout(req.Context(), overviewTimeout)
@@ -31,8 +32,8 @@ func (r *Reporter) Overview(sites []sitefeed.Source, peers http.RoundTripper) ht
 		servers := describeServers(req.Context(), r.cfg.Raft.Group().Observe(req.Context()), peers)
 		wg.Wait()
 		leader, _, _ := r.cfg.Raft.Leader()
-		admin.WriteJSON(w, http.StatusOK, overview.Build(overview.Input{Server: r.cfg.Name, Leader: leader, Servers: servers,
-			View: r.cfg.Store.View(), Sites: sites, Now: time.Now()}))
+		admin.WriteJSON(w, http.StatusOK, overview.Build(req.Context(), overview.Input{Server: r.cfg.Name, Leader: leader, Servers: servers,
+			View: r.cfg.Store.View(), Sites: sites, Diagnoses: diagnoses, Webhooks: webhooks, Now: time.Now()}))
 	})
 	return mux
 }

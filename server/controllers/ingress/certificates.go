@@ -17,7 +17,7 @@ import (
 
 // checkCertificates finds the reasons for which a CA or a client refuses.
 func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
-	const topic = "certificate"
+	ofSite, ofSecret := Finding{Topic: "certificate"}, Finding{Topic: "certificate", OfSecret: true}
 	conditions, optOut := acmestate.IngressConditions(in), acmestate.OptOut(in.Annotations)
 	for _, entry := range in.Spec.TLS {
 		secret := sitefeed.Secret(v, in.Namespace, entry.SecretName)
@@ -27,36 +27,39 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 		condition, ordered := conditions[entry.SecretName]
 		pending := ordered && condition.Status != metav1.ConditionTrue
 		if pending {
-			e.Add(topic, "ACME has not issued the Secret %s: %s", entry.SecretName, condition.Message)
+			e.add(ofSecret, "ACME has not issued the Secret %s: %s: remove that obstacle, or wait; Holt tries again by itself", entry.SecretName, condition.Message)
 		}
 		switch {
 		case secret != nil:
-			if problem := certificateProblem(secret, entry.Hosts, now); problem != "" {
-				e.Add(topic, "the certificate in the Secret %s %s: replace it", secret.Name, problem)
+			const format = "the certificate in the Secret %s %s: replace it"
+			if problem, usable := certificateProblem(secret, entry.Hosts, now); !usable {
+				e.add(ofSecret, format, secret.Name, problem)
+			} else if problem != "" {
+				e.add(ofSite, format, secret.Name, problem)
 			}
 		case entry.SecretName == "":
-			e.Add(topic, "an entry of spec.tls gets a self-signed certificate: give it a secretName")
+			e.add(Finding{Topic: ofSite.Topic, Partial: true}, "an entry of spec.tls gets a self-signed certificate: give it a secretName")
 		case optOut != "":
-			e.Add(topic, "the Secret %s does not exist, and the annotation %s leaves it to another issuer: "+
+			e.add(ofSecret, "the Secret %s does not exist, and the annotation %s leaves it to another issuer: "+
 				"check that issuer, or remove the annotation to use Holt's ACME", entry.SecretName, optOut)
 		case !pending:
-			e.Add(topic, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/network/certificates.md)", entry.SecretName)
+			e.add(ofSecret, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/network/certificates.md)", entry.SecretName)
 		}
 	}
 }
 
-func certificateProblem(secret *corev1.Secret, hosts []string, now time.Time) string {
+func certificateProblem(secret *corev1.Secret, hosts []string, now time.Time) (problem string, usable bool) {
 	pair, err := routing.KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
 	switch {
 	case err != nil:
-		return "cannot be used (" + err.Error() + ")"
+		return "cannot be used (" + err.Error() + ")", false
 	case now.After(pair.Leaf.NotAfter):
-		return "expired at " + pair.Leaf.NotAfter.Format(time.RFC3339)
+		return "expired at " + pair.Leaf.NotAfter.Format(time.RFC3339), false
 	case now.Before(pair.Leaf.NotBefore):
-		return "is not valid before " + pair.Leaf.NotBefore.Format(time.RFC3339)
+		return "is not valid before " + pair.Leaf.NotBefore.Format(time.RFC3339), false
 	}
 	if lacking := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return pair.Leaf.VerifyHostname(h) == nil }); len(lacking) > 0 {
-		return "is not for " + strings.Join(lacking, ", ")
+		return "is not for " + strings.Join(lacking, ", "), true
 	}
-	return ""
+	return "", true
 }

@@ -8,62 +8,128 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
-	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/sites/sitefeed"
 )
 
-// maxNodeFindings bounds the findings about single nodes.
-const maxNodeFindings = 6
+const (
+	// maxNodeFindings bounds the findings about single nodes.
+	maxNodeFindings = 6
+	topicRoutes     = "routes"
+)
 
-// Explanation tells why a site does not answer, as far as the cluster's state shows it.
+// Explanation tells why a site does not answer, as far as the translation and the nodes' reports show it.
 type Explanation struct {
 	Findings []Finding `json:"findings,omitempty"`
 	// A client can check the rest from outside. Addresses are of all serving nodes.
 	Hosts     []string `json:"hosts,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`
 	Port      uint16   `json:"port,omitempty"`
+	// The caller examines the Services, and the htpasswd files, which are by the names of their Secrets.
+	Backends  []routing.EndpointsKey `json:"-"`
+	UserFiles map[string][]byte      `json:"-"`
 }
 
 // Finding is one cause, with the next thing to do.
 type Finding struct {
 	Topic   string `json:"topic"`
 	Message string `json:"message"`
+	// Partial is set if the site answers all the same. OfSecret is set if the cause is a missing or unusable certificate.
+	Partial  bool `json:"-"`
+	OfSecret bool `json:"-"`
 }
 
-// Add adds a finding once.
-func (e *Explanation) Add(topic, format string, args ...any) {
-	if f := (Finding{topic, fmt.Sprintf(format, args...)}); !slices.Contains(e.Findings, f) {
-		e.Findings = append(e.Findings, f)
+// Split returns the two parts of the message. The translation may quote text in its advice, and other topics in their causes.
+func (f Finding) Split() (cause, next string) {
+	at := strings.LastIndex(f.Message, ": ")
+	if f.Topic == topicRoutes {
+		at = strings.Index(f.Message, ": ")
+	}
+	if at < 0 {
+		return f.Message, "correct the Ingress"
+	}
+	return f.Message[:at], f.Message[at+2:]
+}
+
+// add adds a finding once. kind has all fields but the message.
+func (e *Explanation) add(kind Finding, format string, args ...any) {
+	if kind.Message = fmt.Sprintf(format, args...); !slices.Contains(e.Findings, kind) {
+		e.Findings = append(e.Findings, kind)
 	}
 }
 
+// Examiner explains the Ingresses of one view, which it translates once. One goroutine uses it.
+type Examiner struct {
+	view       fsm.View
+	classes    ingress.Classes
+	problems   map[*networkingv1.Ingress][]ingress.Problem
+	unresolved map[fsm.Key][]external.Target
+	nodes      map[uint16]*Explanation // by port
+}
+
+// NewExaminer translates the view's Ingresses.
+func NewExaminer(v fsm.View, others ...HostClaims) *Examiner {
+	var t ingress.Translator
+	x := &Examiner{v, sitefeed.IngressClasses(v), problemsOf(&t, v, others), map[fsm.Key][]external.Target{}, map[uint16]*Explanation{}}
+	if unresolved := Unresolved(v); len(unresolved) > 0 {
+		targets := sitefeed.Targets(v, t.Translate(sitefeed.Ingresses(v), sitefeed.CAs(v)))
+		for _, target := range slices.SortedFunc(maps.Keys(unresolved), external.Target.Compare) {
+			for name := range targets[target] {
+				key := fsm.Key{Namespace: target.Namespace, Name: name}
+				x.unresolved[key] = append(x.unresolved[key], target)
+			}
+		}
+	}
+	return x
+}
+
+// Unresolved returns the external hosts of sites for which some node finds no address.
+func Unresolved(v fsm.View) map[external.Target]bool {
+	all := map[external.Target]bool{}
+	for _, n := range sitefeed.Selected(v) {
+		for _, t := range feed.ReportOf(n).External.Unresolved {
+			all[t] = true
+		}
+	}
+	return all
+}
+
+// Serves reports whether the Ingress has one of Holt's classes.
+func (x *Examiner) Serves(in *networkingv1.Ingress) bool { return x.classes.Serves(in) }
+
 // Explain examines an Ingress of the view.
-func Explain(v fsm.View, in *networkingv1.Ingress, now time.Time, others ...HostClaims) Explanation {
-	var e Explanation
-	if classes := sitefeed.IngressClasses(v); !classes.Serves(in) {
-		e.Add("class", "%s: set spec.ingressClassName to %s", classProblem(classes, ingress.ClassOf(in)), ingress.Class)
+func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation {
+	e := Explanation{UserFiles: map[string][]byte{}}
+	if !x.Serves(in) {
+		e.add(Finding{Topic: "class"}, "%s: set spec.ingressClassName to %s", classProblem(x.classes, ingress.ClassOf(in)), ingress.Class)
 		return e
 	}
 	e.Hosts, e.Port = ingress.Hosts(in), portOf(in)
-	for _, p := range problemsOf(&ingress.Translator{}, v, others)[in] {
-		e.Add("routes", "%s", p.Message)
+	for _, p := range x.problems[in] {
+		e.add(Finding{Topic: topicRoutes, Partial: p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored}, "%s", p.Message)
 	}
-	seen := map[routing.EndpointsKey]bool{}
-	for _, rule := range ingress.Rules(in, sitefeed.CAs(v)) {
-		e.checkRule(v, rule, seen)
+	for _, t := range x.unresolved[fsm.Key{Namespace: in.Namespace, Name: in.Name}] {
+		next := "correct the name, or add it to the DNS that the nodes use"
+		if t.Kind == external.AuthURL {
+			next += "; for a Service, write NAME.NAMESPACE.svc.cluster.local"
+		}
+		e.add(Finding{Topic: "endpoints"}, "the %s %s does not resolve on the nodes: %s", t.Kind, t.Host, next)
 	}
-	e.checkNodes(v)
-	e.checkCertificates(v, in, now)
+	for _, rule := range ingress.Rules(in, sitefeed.CAs(x.view)) {
+		e.checkRule(x.view, rule)
+	}
+	if x.nodes[e.Port] == nil {
+		x.nodes[e.Port] = explainNodes(x.view, e.Port)
+	}
+	e.Findings, e.Addresses = append(e.Findings, x.nodes[e.Port].Findings...), x.nodes[e.Port].Addresses
+	e.checkCertificates(x.view, in, now)
 	return e
 }
 
@@ -79,7 +145,7 @@ func classProblem(classes ingress.Classes, name string) string {
 	return fmt.Sprintf("the class %s does not exist", name)
 }
 
-func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule, seen map[routing.EndpointsKey]bool) {
+func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 	var backends []routing.Backend
 	if rule.Filters.Redirect == nil {
 		backends = slices.Clone(rule.Backends)
@@ -88,86 +154,42 @@ func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule, seen map[routing
 		backends = append(backends, *a.Backend)
 	}
 	for _, b := range backends {
-		if !seen[b.Endpoints] {
-			seen[b.Endpoints] = true
-			e.checkService(v, b.Endpoints)
+		if b.Endpoints.Service != "" && !slices.Contains(e.Backends, b.Endpoints) {
+			e.Backends = append(e.Backends, b.Endpoints)
 		}
 	}
 	if a := rule.BasicAuth; a != nil {
 		name, file := ingress.Users(a.Users, func(namespace, name string) *corev1.Secret { return sitefeed.Secret(v, namespace, name) })
 		if len(file) == 0 {
-			e.Add("routes", "the Secret %s has no users: create it with an htpasswd file under the key %s", name, ingress.UsersKey)
+			e.add(Finding{Topic: topicRoutes}, "the Secret %s has no users: create it with an htpasswd file under the key %s", name, ingress.UsersKey)
+		} else {
+			e.UserFiles[name] = file
 		}
 	}
 }
 
-func (e *Explanation) checkService(v fsm.View, key routing.EndpointsKey) {
-	o, ok := v.Get(fsm.Key{Resource: "services", Namespace: key.Namespace, Name: key.Service})
-	if !ok {
-		e.Add("endpoints", "the Service %s does not exist: create it in the namespace %s", key.Service, key.Namespace)
-		return
-	}
-	service := o.Value.(*corev1.Service)
-	port, ok := ingress.ServicePort(service, key.Port)
-	if !ok {
-		e.Add("endpoints", "the Service %s has no TCP port %s: name the Service's port, not the container's", key.Service, key.Port)
-		return
-	}
-	if service.Spec.Type == corev1.ServiceTypeExternalName {
-		if strings.Contains(service.Spec.ExternalName+".", ".svc.") {
-			e.Add("endpoints", "the Service %s is an ExternalName inside the cluster: put the Ingress into the namespace of its target", key.Service)
-		}
-		return
-	}
-	unready := 0
-	for o := range v.ByIndex("endpointslices.discovery.k8s.io", kinds.ByService, key.Namespace+"/"+key.Service) {
-		if slice := o.Value.(*discoveryv1.EndpointSlice); ingress.TargetPort(slice, port) != 0 {
-			if slices.ContainsFunc(slice.Endpoints, func(e discoveryv1.Endpoint) bool { return ptr.Deref(e.Conditions.Ready, true) }) {
-				return
-			}
-			unready += len(slice.Endpoints)
-		}
-	}
-	if unready > 0 {
-		e.Add("endpoints", "no pod of the Service %s is ready: see kubectl describe pods -n %s", key.Service, key.Namespace)
-	} else if pod := podWithoutNode(v, service); pod != "" {
-		e.Add("endpoints", "the pods of the Service %s wait for a node: see holt why pod/%s -n %s", key.Service, pod, key.Namespace)
-	} else {
-		e.Add("endpoints", "the Service %s has no endpoints: start pods that match its selector and have its targetPort", key.Service)
-	}
-}
-
-// podWithoutNode returns the name of an unscheduled pod of the Service, or "".
-func podWithoutNode(v fsm.View, service *corev1.Service) string {
-	selector := labels.SelectorFromSet(service.Spec.Selector)
-	for o := range v.List("pods", service.Namespace) {
-		if pod := o.Value.(*corev1.Pod); pod.Spec.NodeName == "" && !selector.Empty() && selector.Matches(labels.Set(pod.Labels)) {
-			return pod.Name
-		}
-	}
-	return ""
-}
-
-func (e *Explanation) checkNodes(v fsm.View) {
-	nodes, before := sitefeed.Selected(v), len(e.Findings)
+// explainNodes returns the findings and the addresses that all sites at a port share.
+func explainNodes(v fsm.View, sitePort uint16) *Explanation {
+	e, nodes := &Explanation{}, sitefeed.Selected(v)
 	if len(nodes) == 0 {
-		e.Add("nodes", "no ready node serves sites: see kubectl get nodes, and node-selector in the ConfigMap %s/%s", feed.SettingsNamespace, feed.SettingsName)
+		e.add(Finding{Topic: "nodes"}, "no ready node serves sites: see kubectl get nodes, and node-selector in the ConfigMap %s/%s",
+			feed.SettingsNamespace, feed.SettingsName)
 	}
 	for _, n := range nodes {
 		report := feed.ReportOf(n)
-		if slices.Contains(report.Ports, e.Port) {
+		if slices.Contains(report.Ports, sitePort) {
 			e.Addresses = append(e.Addresses, sitefeed.NodeAddresses(n)...)
-		}
-		if len(e.Findings)-before >= maxNodeFindings {
-			continue
-		}
-		if len(report.Ports)+len(report.Blocked) == 0 {
-			e.Add("nodes", "the node %s reports no ports: upgrade its agent, or read the agent's log", n.Name)
+		} else if report.Blocked[sitePort] == "" && len(e.Findings) < maxNodeFindings {
+			e.add(Finding{Topic: "nodes"}, "the node %s does not report port %d: wait a moment, read its agent's log, or upgrade its agent", n.Name, sitePort)
 		}
 		for _, port := range slices.Sorted(maps.Keys(report.Blocked)) {
-			if port == ports.HTTP || port == e.Port {
-				e.Add("port", "port %d is blocked on the node %s: %s", port, n.Name, report.Blocked[port])
+			if (port == ports.HTTP || port == sitePort) && len(e.Findings) < maxNodeFindings {
+				e.add(Finding{Topic: "port"}, "port %d is blocked on the node %s: %s: free the port, or keep sites off that node", port, n.Name, report.Blocked[port])
 			}
 		}
 	}
+	for i := range e.Findings {
+		e.Findings[i].Partial = len(e.Addresses) > 0
+	}
+	return e
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
@@ -96,7 +95,7 @@ func TestExplain(t *testing.T) {
 		t.Helper()
 		v := c.Store.View()
 		o, _ := v.Get(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "i"})
-		got := Explain(v, o.Value.(*networkingv1.Ingress), now).Findings
+		got := NewExaminer(v).Explain(o.Value.(*networkingv1.Ingress), now).Findings
 		if len(got) != len(wants) {
 			t.Fatalf("%v, want %q", got, wants)
 		}
@@ -112,32 +111,21 @@ func TestExplain(t *testing.T) {
 	c.Create(ingresstest.New("i", "Prefix h.example/ a", "tls s h.example", "limit-rate: 1"))
 	expect("has no class")
 	c.Create(NewClass(true))
-	expect("limit-rate", "Service a does not exist", "no ready node", "Secret s does not exist")
+	expect("limit-rate", "no ready node", "Secret s does not exist")
 
-	meta := metav1.ObjectMeta{Namespace: "default", Name: "a", Labels: map[string]string{discoveryv1.LabelServiceName: "a"}}
-	c.Create(&corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: "None", Ports: []corev1.ServicePort{{Port: 8080}}}})
 	c.Put(node(1, `{"ports":[80],"blocked":{"443":"another program"}}`))
 	annotate(map[string]string{acmestate.ConditionsAnnotation: `{"s":{"status":"False","message":"the CA refuses"}}`})
-	expect("no TCP port 80", "port 443 is blocked on the node n1: another program", "the CA refuses")
+	expect("port 443 is blocked on the node n1: another program", "the CA refuses")
 
 	annotate(map[string]string{"cert-manager.io/cluster-issuer": "ca"})
-	expect("no TCP port 80", "is blocked", "the annotation cert-manager.io/cluster-issuer")
+	expect("is blocked", "the annotation cert-manager.io/cluster-issuer")
 
 	annotate(nil)
-	ct.Edit(c, "a", func(s *corev1.Service) { s.Spec.Ports[0].Port = 80 })
 	ct.Edit(c, "n1", func(n *corev1.Node) { n.Annotations[feed.ReportAnnotation] = listening })
 	c.Create(ingresstest.Certificate(t, "s", "g.example"))
-	expect("no endpoints", "is not for h.example")
-
-	ct.Edit(c, "a", func(s *corev1.Service) { s.Spec.Selector = meta.Labels })
-	c.Put(&corev1.Pod{ObjectMeta: meta})
-	expect("holt why pod/a -n default", "is not for h.example")
+	expect("is not for h.example")
 
 	ct.Edit(c, "s", func(s *corev1.Secret) { s.Data = ingresstest.Certificate(t, "s", "h.example").Data })
-	c.Create(&discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: discoveryv1.AddressTypeIPv4, Ports: []discoveryv1.EndpointPort{{Port: ptr.To[int32](8080)}},
-		Endpoints: []discoveryv1.Endpoint{{Addresses: []string{"10.42.0.1"}, Conditions: discoveryv1.EndpointConditions{Ready: ptr.To(false)}}}})
-	expect("no pod of the Service a is ready")
-	ct.Edit(c, "a", func(s *discoveryv1.EndpointSlice) { s.Endpoints[0].Conditions.Ready = nil })
 	expect()
 	now = now.Add(48 * time.Hour)
 	expect("expired")
@@ -150,7 +138,7 @@ func TestExplainACanary(t *testing.T) {
 	c.Create(ingresstest.New("trial", "Prefix h.example/ b", "canary: true", "canary-weight: 10"))
 	v := c.Store.View()
 	o, _ := v.Get(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "trial"})
-	if got := Explain(v, o.Value.(*networkingv1.Ingress), time.Now()).Findings; !strings.Contains(got[0].Message, "Service b does not exist") {
+	if got := NewExaminer(v).Explain(o.Value.(*networkingv1.Ingress), time.Now()).Backends; len(got) != 1 || got[0].Service != "b" {
 		t.Error(got)
 	}
 }
@@ -174,7 +162,7 @@ func TestARefusedHostGetsAnEventAndAnExplanation(t *testing.T) {
 	}
 	v := c.Store.View()
 	o, _ := v.Get(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "i"})
-	if got := Explain(v, o.Value.(*networkingv1.Ingress), time.Now()).Findings; len(got) != 1 || got[0].Message != want {
+	if got := NewExaminer(v).Explain(o.Value.(*networkingv1.Ingress), time.Now()).Findings; len(got) != 1 || got[0].Message != want {
 		t.Error(got)
 	}
 }

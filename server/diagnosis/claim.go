@@ -1,0 +1,67 @@
+package diagnosis
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers/persistentvolume"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+)
+
+var claimAdvice = []advice{
+	{"not found", "create the StorageClass, or create the claim again with a class that kubectl get storageclass lists"},
+	{"access modes", "create the claim again with ReadWriteOnce, which the pods of one node can share, or provide a PersistentVolume"},
+	{"external provisioner", "start that provisioner, or create the claim again with the class local"},
+	{"no storage class is set", "create a PersistentVolume that fits, or create the claim again with a storageClassName"},
+	{"already bound", "name another volume in a new claim, or remove the volume's claimRef if its data may be reused"},
+	{"", "change the class or the volume as the message says, or create the claim again without that demand"},
+}
+
+func (v visit) claim(c *corev1.PersistentVolumeClaim) {
+	v.checked("the claim's binding")
+	switch c.Status.Phase {
+	case corev1.ClaimBound:
+		v.state("is bound to the volume %s", c.Spec.VolumeName)
+		v.unchecked("the volume's data and free space")
+		return
+	case corev1.ClaimLost:
+		v.state("is lost")
+		v.fail("has lost its volume "+c.Spec.VolumeName, "create that PersistentVolume again, or delete the claim and restore the data", v.kubectl("describe"))
+		return
+	}
+	v.state("is pending")
+	if c.Spec.VolumeName != "" && volumeutil.Volume(v.View, c.Spec.VolumeName) == nil {
+		v.fail("its volume "+c.Spec.VolumeName+" does not exist", "create that PersistentVolume, or create the claim again without volumeName", "")
+		return
+	}
+	switch e := persistentvolume.Obstacle(v.View, c, v.Now); e.Reason {
+	case "", "WaitForPodScheduled":
+		v.note("it gets its volume once its pod has a node")
+	case "WaitForFirstConsumer":
+		v.note("it gets its volume once a pod uses it")
+	case "ExternalProvisioning": // only that provisioner knows more
+		if failed := v.lastEvent(c, "ProvisioningFailed"); failed != nil && failed.Source.Component != persistentvolume.New().Name {
+			v.fail(failed.Message, "read the log of the class's provisioner", v.kubectl("describe"))
+		} else {
+			v.add(errorIf(v.Now.Sub(c.CreationTimestamp.Time) > slowStart), e.Message, adviceFor(claimAdvice, e.Message), v.kubectl("describe"))
+		}
+	default:
+		v.fail(e.Message, adviceFor(claimAdvice, e.Message), "")
+	}
+}
+
+// usersOf names a pod that keeps a claim from being deleted.
+func (v visit) usersOf(c *corev1.PersistentVolumeClaim) {
+	all, _ := list[*corev1.Pod](v, pods)
+	for _, pod := range all {
+		if pod.Spec.NodeName != "" && !podrules.HasEnded(pod) && slices.ContainsFunc(pod.Spec.Volumes, func(volume corev1.Volume) bool {
+			name, _ := volumeutil.ClaimOf(pod, &volume)
+			return name == c.Name
+		}) {
+			v.warn("its deletion waits, because the pod "+pod.Name+" uses it", "delete the pod, if the claim's data may go",
+				v.at(pods, pod.Namespace, pod.Name).change("delete"))
+		}
+	}
+}

@@ -1,0 +1,22 @@
+// Package diagnosis finds out why an object does not work. holt why prints its result, and holt status lists it.
+//
+// An examination follows the chain from an object to the cause, such as Deployment, pod, claim. The verdicts come from the
+// code that acts, so this package has no copy of its rules. It adds the next step.
+//
+//	placement       the scheduler's filters
+//	refused pods    the controller's plan, and the Event of admission's last refusal
+//	claims          the plan of the volumes' controller
+//	containers      the statuses and Events that agents write
+//	sites           the translation, the nodes' reports, the proxy's parser of password files
+//	policies        the model that agents enforce
+//	target ports    a connection from the pod's node
+//
+// # Invariants
+//
+//   - A Diagnosis quotes an object only if Examiner.May allows it, and names what it has left out. The scheduler's verdicts
+//     belong to a pod. The ports and certificates of a site belong to its Ingress.
+//   - Every Finding has a next step. Its texts are single lines of printable characters.
+//   - A command contains only names that the API has validated.
+//
+// One goroutine uses an Examiner.
+package diagnosis

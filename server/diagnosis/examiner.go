@@ -1,0 +1,288 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/networkpolicy"
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// Config has the parts that all examinations of a server share.
+type Config struct {
+	// NoSites is set if the server runs with --sites=false.
+	NoSites    bool
+	HostClaims []ingress.HostClaims
+	// DNS is the address of cluster DNS.
+	DNS netip.Addr
+	// Listens, unless nil, connects to a pod's TCP port from the pod's node. An error means that the answer is unknown.
+	Listens func(ctx context.Context, pod *corev1.Pod, port uint16) (bool, error)
+}
+
+// Examiner examines the objects of one view.
+type Examiner struct {
+	Config
+	View fsm.View
+	Now  time.Time
+	// May reports whether the caller may get or list objects. nil allows all.
+	May func(verb string, key fsm.Key) bool
+	// Survey is for a caller that examines all objects. It leaves out the steps that are costly, the objects that such a
+	// caller examines anyway, and most findings about what may be intended.
+	Survey bool
+
+	// These are filled at their first use.
+	events    map[string]map[types.UID][]*corev1.Event // by namespace
+	judges    map[string]*networkpolicy.Judge          // by namespace
+	sites     *ingress.Examiner
+	siteNodes []*corev1.Node
+	probes    int
+}
+
+// visit is an examination at one object of its chain.
+type visit struct {
+	*Examiner
+	ctx   context.Context
+	d     *Diagnosis
+	chain []string
+	key   fsm.Key
+	seen  map[fsm.Key]bool // see first
+}
+
+// Examine takes an object of one of Kinds. ctx bounds the connections to pods.
+func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) Diagnosis {
+	d := Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
+	visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, seen: map[fsm.Key]bool{}}.examine(o.Value)
+	return d
+}
+
+func (v visit) examine(obj fsm.Value) {
+	if obj.GetDeletionTimestamp() != nil {
+		v.deletion(obj)
+		return
+	}
+	switch obj := obj.(type) {
+	case *corev1.Pod:
+		v.pod(obj)
+	case *appsv1.Deployment:
+		v.deployment(obj)
+	case *appsv1.StatefulSet:
+		v.statefulSet(obj)
+	case *appsv1.DaemonSet:
+		v.daemonSet(obj)
+	case *appsv1.ReplicaSet:
+		v.replicaSet(obj)
+	case *corev1.ReplicationController:
+		v.replicationController(obj)
+	case *batchv1.Job:
+		v.job(obj)
+	case *batchv1.CronJob:
+		v.cronJob(obj)
+	case *corev1.Service:
+		v.service(obj)
+	case *corev1.PersistentVolumeClaim:
+		v.claim(obj)
+	case *networkingv1.Ingress:
+		v.ingress(obj)
+	case *kinds.CustomObject:
+		v.gatewayObject(obj)
+	case *corev1.Node:
+		v.node(obj)
+	}
+}
+
+// deletion names what holds an object that is being deleted.
+func (v visit) deletion(obj fsm.Value) {
+	v.state("is being deleted")
+	before := len(v.d.Findings)
+	switch obj := obj.(type) {
+	case *corev1.Pod:
+		v.lostNode(obj)
+	case *corev1.PersistentVolumeClaim:
+		v.usersOf(obj)
+	}
+	switch finalizers := obj.GetFinalizers(); {
+	case len(v.d.Findings) > before:
+	case len(finalizers) > 0:
+		v.warn("its deletion waits for the finalizers "+strings.Join(finalizers, ", "),
+			"start the controller that removes them; remove them yourself only if that controller is gone", v.kubectl("edit"))
+	default:
+		v.warn("is being deleted", "wait for the end of its grace period", v.kubectl("describe"))
+	}
+}
+
+// at continues the chain with another object.
+func (v visit) at(resource, namespace, name string) visit {
+	link := label(resource, name)
+	if namespace != "" && namespace != v.d.Namespace {
+		link += " in " + OneLine(namespace, MaxText)
+	}
+	v.chain, v.key = append(slices.Clip(v.chain), link), fsm.Key{Resource: resource, Namespace: namespace, Name: name}
+	return v
+}
+
+// first reports whether the examination comes to the visit's object for the first time. Many ports and paths may lead to the same pods.
+func (v visit) first() bool {
+	before := v.seen[v.key]
+	v.seen[v.key] = true
+	return !before
+}
+
+// may reports whether the caller has a right, and notes the gap if not. Without a name it asks for the list.
+func (v visit) may(resource, namespace, name string) bool {
+	verb, what := "get", label(resource, name)
+	if name == "" {
+		verb, what = "list", GroupResource(resource).Resource
+	}
+	if v.May == nil || v.May(verb, fsm.Key{Resource: resource, Namespace: namespace, Name: name}) {
+		return true
+	}
+	if namespace != "" {
+		what += " in " + namespace
+	}
+	v.unchecked("%s, which you may not %s", what, verb)
+	return false
+}
+
+// read returns the visit's object, or nil if it does not exist. allowed is false if the caller may not know that.
+func read[T fsm.Value](v visit) (obj T, allowed bool) {
+	if !v.may(v.key.Resource, v.key.Namespace, v.key.Name) {
+		return obj, false
+	}
+	if o, ok := v.View.Get(v.key); ok {
+		obj, _ = o.Value.(T)
+	}
+	return obj, true
+}
+
+// list returns the objects of the visit's namespace, if the caller may list them.
+func list[T fsm.Value](v visit, resource string) (all []T, allowed bool) {
+	if !v.may(resource, v.key.Namespace, "") {
+		return nil, false
+	}
+	for o := range v.View.List(resource, v.key.Namespace) {
+		all = append(all, o.Value.(T))
+	}
+	return all, true
+}
+
+// controlled returns the objects that an owner controls, the newest first, if the caller may list them.
+func controlled[T fsm.Value](v visit, resource string, owner metav1.Object) (all []T) {
+	if !v.may(resource, owner.GetNamespace(), "") {
+		return nil
+	}
+	for o := range v.View.ByIndex("", kinds.ByOwner, string(owner.GetUID())) {
+		if obj, ok := o.Value.(T); ok && o.Namespace == owner.GetNamespace() && metav1.IsControlledBy(obj, owner) {
+			all = append(all, obj)
+		}
+	}
+	slices.SortFunc(all, func(a, b T) int {
+		return cmp.Or(b.GetCreationTimestamp().Compare(a.GetCreationTimestamp().Time), cmp.Compare(a.GetName(), b.GetName()))
+	})
+	return all
+}
+
+// lastEvent returns the object's newest Event with one of the reasons, or with any reason if no reason is given.
+func (v visit) lastEvent(obj metav1.Object, reasons ...string) (last *corev1.Event) {
+	namespace := obj.GetNamespace()
+	if !v.may("events", namespace, "") {
+		return nil
+	}
+	if v.events == nil {
+		v.events = map[string]map[types.UID][]*corev1.Event{}
+	}
+	if v.events[namespace] == nil {
+		v.events[namespace] = map[types.UID][]*corev1.Event{}
+		for o := range v.View.List("events", namespace) {
+			e := o.Value.(*corev1.Event)
+			v.events[namespace][e.InvolvedObject.UID] = append(v.events[namespace][e.InvolvedObject.UID], e)
+		}
+	}
+	for _, e := range v.events[namespace][obj.GetUID()] {
+		if (len(reasons) == 0 || slices.Contains(reasons, e.Reason)) && (last == nil || newer(e, last)) {
+			last = e
+		}
+	}
+	return last
+}
+
+// newer compares by revision within a second.
+func newer(a, b *corev1.Event) bool {
+	return cmp.Or(a.LastTimestamp.Compare(b.LastTimestamp.Time), len(a.ResourceVersion)-len(b.ResourceVersion),
+		cmp.Compare(a.ResourceVersion, b.ResourceVersion)) > 0
+}
+
+func (v visit) add(s Severity, cause, next, command string) {
+	v.d.Add(Finding{Severity: s, Chain: v.chain, Cause: cause, Next: next, Command: command})
+}
+
+func (v visit) fail(cause, next, command string) { v.add(Error, cause, next, command) }
+func (v visit) warn(cause, next, command string) { v.add(Warning, cause, next, command) }
+
+func errorIf(stuck bool) Severity {
+	if stuck {
+		return Error
+	}
+	return Warning
+}
+
+// state describes the examined object. It has no effect further down the chain.
+func (v visit) state(format string, args ...any) {
+	if len(v.chain) == 0 {
+		v.d.State = OneLine(fmt.Sprintf(format, args...), MaxText)
+	}
+}
+
+func (v visit) note(format string, args ...any) {
+	if !v.Survey {
+		addOnce(&v.d.Notes, joined(append(slices.Clone(v.chain), fmt.Sprintf(format, args...))...))
+	}
+}
+
+func (v visit) checked(what ...string) {
+	for _, one := range what {
+		if !v.Survey {
+			addOnce(&v.d.Checked, one)
+		}
+	}
+}
+
+func (v visit) unchecked(format string, args ...any) {
+	if !v.Survey {
+		addOnce(&v.d.Unchecked, fmt.Sprintf(format, args...))
+	}
+}
+
+// kubectl returns a command about the visit's object, which must exist.
+func (v visit) kubectl(verb string) string {
+	return inNamespace("kubectl "+verb+" "+label(v.key.Resource, v.key.Name), v.key.Namespace)
+}
+
+// change is kubectl for a command that changes the object at once. A survey shows commands without their conditions, so it
+// gets no such command.
+func (v visit) change(verb string) string {
+	if v.Survey {
+		return ""
+	}
+	return v.kubectl(verb)
+}
+
+func inNamespace(command, namespace string) string {
+	if namespace == "" {
+		return command
+	}
+	return command + " -n " + namespace
+}

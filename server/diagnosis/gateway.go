@@ -1,0 +1,173 @@
+package diagnosis
+
+import (
+	"slices"
+	"strconv"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holt-project/holt/internal/sites/gateway"
+	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// conditionAdvice goes by the reason of a failed condition. The messages of Holt's controller have the details.
+var conditionAdvice = []advice{
+	{"BackendNotFound", "create the Service, or correct its name and port in backendRefs"},
+	{"RefNotPermitted", "create a ReferenceGrant in the namespace of the target"},
+	{"InvalidCertificateRef", "create the TLS Secret, correct certificateRefs, or turn ACME on"},
+	{"NotAllowedByListeners", "allow the route's namespace and kind in the listener's allowedRoutes"},
+	{"NoMatchingListenerHostname", "give the route a hostname that the listener's hostname covers"},
+	{"NoMatchingParent", "correct sectionName and port in parentRefs"},
+	{"PortUnavailable", "choose another port for the listener, or give the Gateway an address of its own"},
+	{"", "change the object as the message says"},
+}
+
+// gatewayFields are the fields of Gateways and of all routes that an examination reads.
+type gatewayFields struct {
+	Spec struct {
+		GatewayClassName string               `json:"gatewayClassName"`
+		ParentRefs       []v1.ParentReference `json:"parentRefs"`
+		Rules            []struct {
+			BackendRefs []v1.BackendRef `json:"backendRefs"`
+		} `json:"rules"`
+	} `json:"spec"`
+	Status struct {
+		Conditions []metav1.Condition     `json:"conditions"`
+		Listeners  []v1.ListenerStatus    `json:"listeners"`
+		Parents    []v1.RouteParentStatus `json:"parents"`
+	} `json:"status"`
+}
+
+func fieldsOf(o *kinds.CustomObject) (f gatewayFields, err error) {
+	content := o.Content()
+	err = runtime.DefaultUnstructuredConverter.FromUnstructured(map[string]any{"spec": content["spec"], "status": content["status"]}, &f)
+	return f, err
+}
+
+func (v visit) gatewayObject(o *kinds.CustomObject) {
+	v.checked("conditions")
+	switch f, err := fieldsOf(o); {
+	case err != nil:
+		v.fail("does not fit the Gateway API: "+err.Error(), "correct that field", v.kubectl("edit"))
+	case v.key.Resource == gateway.Gateways:
+		v.gateway(o, f)
+	default:
+		v.route(o, f)
+	}
+	if v.state("is accepted"); slices.ContainsFunc(v.d.Findings, func(f Finding) bool { return len(f.Chain) == 0 }) {
+		v.state("is not served as written")
+	}
+}
+
+// conditions reports the first failed condition of a Gateway, a listener, or a route's parent, and whether there is one.
+func (v visit) conditions(o *kinds.CustomObject, part string, all []metav1.Condition) bool {
+	for _, kind := range []string{"Accepted", "ResolvedRefs", "Programmed"} { // causes before their effects
+		switch c := meta.FindStatusCondition(all, kind); {
+		case c == nil:
+		case c.Status != metav1.ConditionTrue:
+			v.fail(joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
+			return true
+		case c.ObservedGeneration != 0 && c.ObservedGeneration < o.GetGeneration():
+			v.warn("its controller has not recorded the last change", "wait; if this lasts, check that the controller of its class runs", "")
+		}
+	}
+	if c := meta.FindStatusCondition(all, "PartiallyInvalid"); c != nil && c.Status == metav1.ConditionTrue {
+		v.fail(joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
+	}
+	return false
+}
+
+func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {
+	if c := meta.FindStatusCondition(f.Status.Conditions, "Accepted"); c == nil || c.Status == metav1.ConditionUnknown {
+		v.fail("no controller has accepted it; its class is "+f.Spec.GatewayClassName,
+			"set gatewayClassName to holt, or start the controller of that class", "kubectl get gatewayclasses")
+		return
+	}
+	failed := false
+	for _, l := range f.Status.Listeners {
+		failed = v.conditions(o, "listener "+string(l.Name), l.Conditions) || failed
+	}
+	if !failed {
+		v.conditions(o, "", f.Status.Conditions)
+	}
+	if v.Survey {
+		return
+	}
+	v.checked("routes")
+	v.unchecked("DNS names, and the way from clients to the Gateway")
+	attached := false
+	for _, resource := range []string{gateway.HTTPRoutes, gateway.GRPCRoutes, gateway.TLSRoutes} {
+		namespace := ""
+		if !v.may(resource, "", "") {
+			if namespace = o.GetNamespace(); !v.may(resource, namespace, "") {
+				continue
+			}
+		}
+		for r := range v.View.List(resource, namespace) {
+			route := r.Value.(*kinds.CustomObject)
+			if f, err := fieldsOf(route); err == nil && slices.ContainsFunc(f.Spec.ParentRefs, func(ref v1.ParentReference) bool {
+				return string(ref.Name) == o.GetName() && string(ptr.Deref(ref.Namespace, v1.Namespace(r.Namespace))) == o.GetNamespace()
+			}) {
+				attached = true
+				v.at(resource, r.Namespace, r.Name).examine(route)
+			}
+		}
+	}
+	if !attached && !failed && !slices.ContainsFunc(f.Status.Listeners, func(l v1.ListenerStatus) bool { return l.AttachedRoutes > 0 }) {
+		v.warn("has no route", "create a route that names the Gateway in parentRefs", "")
+	}
+}
+
+func (v visit) route(o *kinds.CustomObject, f gatewayFields) {
+	if len(f.Status.Parents) == 0 {
+		v.fail("no controller has accepted it", "name a Gateway in parentRefs that exists and is accepted, with its namespace", "")
+		return
+	}
+	failed, ofHolt := false, false
+	for _, p := range f.Status.Parents {
+		failed = v.conditions(o, "parent "+string(p.ParentRef.Name), p.Conditions) || failed
+		ofHolt = ofHolt || p.ControllerName == gateway.ControllerName
+		namespace := string(ptr.Deref(p.ParentRef.Namespace, v1.Namespace(o.GetNamespace())))
+		if parent := v.at(gateway.Gateways, namespace, string(p.ParentRef.Name)); len(v.chain) == 0 && !v.Survey {
+			parent.parent()
+		}
+	}
+	if len(f.Status.Parents) < len(f.Spec.ParentRefs) {
+		v.warn("no controller has accepted it for some of its parentRefs", "name only Gateways that exist and are accepted", v.kubectl("describe"))
+	}
+	if failed {
+		return
+	}
+	seen := map[routing.EndpointsKey]bool{}
+	for _, rule := range f.Spec.Rules {
+		for _, b := range rule.BackendRefs {
+			if ptr.Deref(b.Kind, "Service") != "Service" || ptr.Deref(b.Group, "") != "" || ptr.Deref(b.Weight, 1) == 0 || b.Port == nil {
+				continue
+			}
+			key := routing.EndpointsKey{Namespace: string(ptr.Deref(b.Namespace, v1.Namespace(o.GetNamespace()))), Service: string(b.Name),
+				Port: strconv.Itoa(int(*b.Port))}
+			if !seen[key] {
+				seen[key] = true
+				v.backend(key, ofHolt)
+			}
+		}
+	}
+}
+
+// parent checks a route's Gateway, without its other routes.
+func (v visit) parent() {
+	if o, _ := read[*kinds.CustomObject](v); o != nil {
+		if f, err := fieldsOf(o); err == nil && !v.conditions(o, "", f.Status.Conditions) {
+			for _, l := range f.Status.Listeners {
+				if !meta.IsStatusConditionTrue(l.Conditions, "Programmed") {
+					v.warn("listener "+string(l.Name)+" does not serve", "examine the Gateway", inNamespace("holt why gateway/"+o.GetName(), o.GetNamespace()))
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package diagnosis
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/agent/sites/httpproxy"
+	sites "github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/server/controllers/ingress"
+)
+
+// maxShownAddresses bounds the addresses in a site's state.
+const maxShownAddresses = 16
+
+func (v visit) ingress(in *networkingv1.Ingress) {
+	if v.sites == nil {
+		v.sites = ingress.NewExaminer(v.View, v.HostClaims...)
+	}
+	v.checked("the class")
+	v.state("no node serves it")
+	if !v.sites.Serves(in) && len(in.Status.LoadBalancer.Ingress) > 0 {
+		v.state("another controller serves it")
+		v.unchecked("what that controller does with it")
+		return
+	}
+	if v.NoSites {
+		v.d.Add(Finding{Severity: Error, Topic: "class", Cause: "the servers run with --sites=false",
+			Next: "remove the flag, or ask the cluster's own ingress controller"})
+		return
+	}
+	e := v.sites.Explain(in, v.Now)
+	v.d.Hosts, v.d.Addresses, v.d.Port = e.Hosts, e.Addresses, e.Port
+	if len(e.Addresses) > 0 {
+		v.state("served at port %d of %s", e.Port, strings.Join(e.Addresses[:min(len(e.Addresses), maxShownAddresses)], ", "))
+	}
+	for _, f := range e.Findings {
+		// A survey has the nodes and the certificates as objects of their own.
+		if !v.Survey || !f.Partial && !f.OfSecret {
+			cause, next := f.Split()
+			v.d.Add(Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: cause, Next: next})
+		}
+	}
+	if v.sites.Serves(in) {
+		v.checked("annotations", "hosts", "the nodes' ports", "certificates", "the names of external hosts")
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.UserFiles)) {
+		v.at("secrets", in.Namespace, name).users(e.UserFiles[name])
+	}
+	for _, key := range e.Backends {
+		v.backend(key, true)
+	}
+}
+
+// users reads a password file as the proxy does.
+func (v visit) users(file []byte) {
+	if !v.may(v.key.Resource, v.key.Namespace, v.key.Name) {
+		return
+	}
+	v.checked("the password file")
+	if err := httpproxy.CheckUsers(file); err != nil {
+		cause, next, _ := strings.Cut(err.Error(), "; ")
+		v.fail(cause+", so that user cannot log in", next+", and update the Secret", "")
+	}
+}
+
+// backend follows a site to a Service. ofHolt is false if another controller serves the site.
+func (v visit) backend(key routing.EndpointsKey, ofHolt bool) {
+	v = v.at(services, key.Namespace, key.Service)
+	s, allowed := read[*corev1.Service](v)
+	if !allowed {
+		return
+	}
+	if s == nil {
+		v.fail("does not exist", "create the Service in the namespace "+key.Namespace+", or correct its name", "")
+		return
+	}
+	switch port, ok := sites.ServicePort(s, key.Port); {
+	case !ok:
+		var has []string
+		for _, p := range s.Spec.Ports {
+			has = append(has, fmt.Sprintf("%d/%s", p.Port, p.Protocol))
+		}
+		v.fail("has no TCP port "+key.Port, "name the Service's port, not the container's; the Service has "+strings.Join(has, ", "), "")
+	case s.Spec.Type != corev1.ServiceTypeExternalName:
+		v.endpoints(s, &port, ofHolt)
+	case ofHolt && strings.Contains(s.Spec.ExternalName+".", ".svc."):
+		v.fail("is an ExternalName inside the cluster", "put the site into the namespace of its target", "")
+	default:
+		v.unchecked("whether %s answers", s.Spec.ExternalName)
+	}
+}
+
+// externalName tells what the nodes know about an ExternalName. They look up only the names that sites use.
+func (v visit) externalName(s *corev1.Service) {
+	v.checked("the nodes' reports about names that sites use")
+	v.unchecked("whether pods can resolve and reach %s", s.Spec.ExternalName)
+	for t := range ingress.Unresolved(v.View) {
+		if t.Namespace == s.Namespace && strings.EqualFold(t.Host, s.Spec.ExternalName) {
+			v.fail("the name "+s.Spec.ExternalName+" does not resolve", "correct externalName, or add the name to the DNS that the nodes use", "")
+		}
+	}
+}

@@ -1,0 +1,126 @@
+package diagnosis
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/noderules"
+	"github.com/holt-project/holt/internal/linux/slowness"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// A node is short of a resource if pods request fullPercent of it.
+const fullPercent = 90
+
+var (
+	// Resources are the resources that Amounts counts.
+	Resources = [...]corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourcePods}
+	pressures = map[corev1.NodeConditionType]struct{ cause, next string }{
+		corev1.NodeMemoryPressure:     {"short of memory", "give its pods memory limits, or move pods to other nodes"},
+		corev1.NodeDiskPressure:       {"short of disk space", "free space on the machine; look at volumes and imported images"},
+		corev1.NodePIDPressure:        {"short of process IDs", "end the pod or program that starts so many processes"},
+		corev1.NodeNetworkUnavailable: {"no network for pods", "read the agent's log"},
+	}
+)
+
+// Amounts has a number for each of Resources.
+type Amounts [len(Resources)]float64
+
+func (a *Amounts) add(list corev1.ResourceList) {
+	for i, name := range Resources {
+		q := list[name]
+		a[i] += q.AsApproximateFloat64()
+	}
+}
+
+// Load is what pods request of nodes.
+type Load struct{ requested, allocatable Amounts }
+
+// Add counts a node.
+func (l *Load) Add(v fsm.View, n *corev1.Node) {
+	l.allocatable.add(n.Status.Allocatable)
+	for o := range v.ByIndex(pods, kinds.ByNode, n.Name) {
+		if pod := o.Value.(*corev1.Pod); !podrules.HasEnded(pod) {
+			l.requested.add(podrules.HeldRequests(pod))
+			l.requested[len(Resources)-1]++ // the pod itself
+		}
+	}
+}
+
+// Percent returns the requested part of Resources[i].
+func (l *Load) Percent(i int) int {
+	if l.allocatable[i] <= 0 {
+		return 0
+	}
+	return int(100*l.requested[i]/l.allocatable[i] + 0.5)
+}
+
+func (v visit) node(n *corev1.Node) {
+	v.checked("the node's conditions", "the ports of sites")
+	v.unchecked("the machine itself: run holt check there")
+	if !podrules.NodeReady(n) {
+		v.state("is not ready")
+		v.unreadyNode(n)
+		return
+	}
+	v.state("is ready")
+	for _, c := range n.Status.Conditions {
+		switch pressure, short := pressures[c.Type]; {
+		case c.Status != corev1.ConditionTrue:
+		case short:
+			v.fail(pressure.cause, pressure.next, v.kubectl("describe"))
+		case c.Type == slowness.NodeCondition:
+			v.warn(c.Message, "look for the cause on the machine", "holt check   # on "+n.Name)
+		case c.Type == noderules.Condition:
+			v.fail("cannot apply its network rules: "+c.Message, "remove that cause; the agent tries again by itself", v.kubectl("describe"))
+		}
+	}
+	v.fullNode(n)
+	if n.Spec.Unschedulable {
+		v.warn("is cordoned, and takes no new pods", "uncordon it", "kubectl uncordon "+n.Name)
+	}
+	blocked := feed.ReportOf(n).Blocked
+	for _, port := range slices.Sorted(maps.Keys(blocked)) {
+		v.warn(fmt.Sprintf("sites cannot use port %d: %s", port, blocked[port]), "free the port, or keep sites off this node", "ss -ltnp   # on "+n.Name)
+	}
+	for _, taint := range n.Spec.Taints {
+		v.note("it has the taint %s", taint.ToString())
+	}
+}
+
+func (v visit) fullNode(n *corev1.Node) {
+	if !v.may(pods, "", "") {
+		return
+	}
+	v.checked("the requests of its pods")
+	var load Load
+	load.Add(v.View, n)
+	var short []string
+	for i, name := range Resources {
+		if p := load.Percent(i); p >= fullPercent {
+			short = append(short, fmt.Sprintf("%d%% of its %s requested", p, name))
+		}
+	}
+	if len(short) > 0 {
+		v.warn(strings.Join(short, ", "), "lower the requests of its pods, or add a node", v.kubectl("describe"))
+	}
+}
+
+func (v visit) unreadyNode(n *corev1.Node) {
+	message, next := "", "start the machine and its agent, and read the agent's log"
+	for _, c := range n.Status.Conditions {
+		if c.Type == corev1.NodeReady {
+			message = c.Message
+		} else if c.Type == "GossipUnavailable" && c.Status == corev1.ConditionTrue {
+			next = c.Message
+		}
+	}
+	v.fail(joined("not ready", message), next, "journalctl -u 'holt@*'   # on "+n.Name)
+}

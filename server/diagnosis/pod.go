@@ -1,0 +1,199 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/scheduler"
+)
+
+// slowStart is how long a pod may be unready before its failing probe is an error.
+const slowStart = 5 * time.Minute
+
+var (
+	failureAdvice = []advice{
+		{"DeadlineExceeded", "raise activeDeadlineSeconds, and create the pod again"},
+		{"Evicted", "raise the pod's requests or limits for that resource, or free the resource on the node; then delete the pod"},
+		{"OutOf", "remove nodeName, so that the scheduler finds a node with room, or request less"},
+		{"", "remove that cause; then delete the pod, and create it again unless a controller does"},
+	}
+	setupAdvice = []advice{
+		{"not found", "create the missing object in the pod's namespace, correct its name in the volume, or mark the volume optional"},
+		{"non-existent", "add the key to the object, or correct the volume's items"},
+		{"no such file", "create the path on the node, or change the volume's path or type"},
+		{"", "remove that cause; the agent tries again by itself"},
+	}
+)
+
+func (v visit) pod(pod *corev1.Pod) {
+	switch {
+	case pod.Status.Phase == corev1.PodSucceeded:
+		v.state("has succeeded")
+		v.checked("the pod's phase")
+	case pod.Status.Phase == corev1.PodFailed:
+		v.state("has failed")
+		v.failedPod(pod)
+	case pod.Spec.NodeName == "":
+		v.state("has no node")
+		v.unscheduled(pod)
+	default:
+		v.placed(pod)
+	}
+}
+
+// pods examines the pods of a workload or a Service. Of the findings with one next step it keeps the first.
+func (v visit) pods(all []*corev1.Pod, keep func(Finding) bool) {
+	for _, pod := range all {
+		at, others := v.at(pods, pod.Namespace, pod.Name), v.d.Findings
+		if !at.first() {
+			continue
+		}
+		v.d.Findings = nil
+		at.examine(pod)
+		found := v.d.Findings
+		v.d.Findings = others
+		for _, f := range found {
+			if keep(f) && !slices.ContainsFunc(others, func(o Finding) bool { return o.Next == f.Next && o.Severity <= f.Severity }) {
+				v.d.Add(f)
+			}
+		}
+	}
+}
+
+func anyFinding(Finding) bool { return true }
+
+func (v visit) failedPod(pod *corev1.Pod) {
+	for c, s := range containers(pod) {
+		if end := s.State.Terminated; pod.Status.Reason == "" && end != nil && end.ExitCode != 0 {
+			v.warn(ending(c, "has ended", end), endingAdvice(c, end), logs(pod, c, end, ""))
+			return
+		}
+	}
+	v.warn(joined("has failed", pod.Status.Reason, pod.Status.Message), adviceFor(failureAdvice, pod.Status.Reason), v.kubectl("describe"))
+}
+
+func (v visit) unscheduled(pod *corev1.Pod) {
+	v.checked("claims", "the scheduler's filters")
+	before := len(v.d.Findings)
+	v.claimsOf(pod)
+	condition := ptr.Deref(podutil.Condition(pod, corev1.PodScheduled), corev1.PodCondition{})
+	switch {
+	case len(v.d.Findings) > before: // no node helps
+	case v.Survey: // the condition has the scheduler's last verdict
+		v.add(errorIf(condition.Reason == corev1.PodReasonUnschedulable), joined("no node", condition.Message), "ask the scheduler",
+			inNamespace("holt why pod/"+pod.Name, pod.Namespace))
+	case v.d.Placement == nil: // each call takes time in proportion to the cluster
+		v.placement(pod, scheduler.Explain(v.View, pod))
+	}
+}
+
+func (v visit) placement(pod *corev1.Pod, e scheduler.Explanation) {
+	v.d.Placement = &e
+	switch {
+	case len(pod.Spec.SchedulingGates) > 0:
+		v.warn(e.Status, "start the controller that removes the gates, or remove spec.schedulingGates", v.kubectl("edit"))
+	case e.Nearest != "":
+		v.add(errorIf(pod.Status.NominatedNodeName == ""), e.Status+" Node "+e.Nearest+" misses the least.", strings.Join(e.Help, " "), "")
+	case len(e.Nodes) > 0:
+		v.warn(e.Status, "wait; if the pod stays without a node, look for a pending claim, or a webhook that refuses its binding", "holt status")
+	case slices.ContainsFunc(scheduler.Profiles(), func(p scheduler.Profile) bool { return p.Name == pod.Spec.SchedulerName }):
+		v.fail(e.Status, "add a node", "holt agent --help")
+	default:
+		v.warn(e.Status, "start that scheduler, or remove schedulerName", "")
+	}
+}
+
+func (v visit) claimsOf(pod *corev1.Pod) {
+	for i := range pod.Spec.Volumes {
+		name, ephemeral := volumeutil.ClaimOf(pod, &pod.Spec.Volumes[i])
+		if name == "" {
+			continue
+		}
+		next := v.at(claims, pod.Namespace, name)
+		switch c, allowed := read[*corev1.PersistentVolumeClaim](next); {
+		case c != nil:
+			next.examine(c)
+		case allowed && ephemeral:
+			v.refusal(v.lastEvent(pod, failedCreate))
+		case allowed:
+			next.fail("does not exist", "create the claim in the pod's namespace, or correct claimName", "")
+		}
+	}
+}
+
+func (v visit) placed(pod *corev1.Pod) {
+	ready := ptr.Deref(podutil.Condition(pod, corev1.PodReady), corev1.PodCondition{})
+	if v.state("is not ready on node %s", pod.Spec.NodeName); ready.Status == corev1.ConditionTrue {
+		v.state("is ready on node %s", pod.Spec.NodeName)
+	}
+	v.checked("containers", "restarts", "readiness")
+	v.unchecked("what the program answers and logs")
+	before := len(v.d.Findings)
+	if ready.Status != corev1.ConditionTrue && v.lostNode(pod) {
+		return
+	}
+	for c, s := range containers(pod) {
+		v.container(pod, c, s)
+	}
+	if ready.Status != corev1.ConditionTrue && len(v.d.Findings) == before {
+		v.unready(pod, ready)
+	}
+	v.egress(pod)
+}
+
+// lostNode follows to the pod's node if that is not ready, and reports whether it has.
+func (v visit) lostNode(pod *corev1.Pod) bool {
+	if pod.Spec.NodeName == "" {
+		return false
+	}
+	next := v.at(nodes, "", pod.Spec.NodeName)
+	switch n, allowed := read[*corev1.Node](next); {
+	case !allowed, n != nil && podrules.NodeReady(n):
+		return false
+	case n == nil:
+		next.fail("does not exist", "correct or remove the pod's nodeName", "")
+	default:
+		next.unreadyNode(n)
+	}
+	return true
+}
+
+// unready explains a pod whose containers show no cause.
+func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
+	cause, describe := "not ready on "+pod.Spec.NodeName, v.kubectl("describe")
+	last := ptr.Deref(v.lastEvent(pod), corev1.Event{})
+	probe := v.lastEvent(pod, "Unhealthy")
+	switch {
+	case pod.Status.Reason != "":
+		v.fail(joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does without that", describe)
+	case ready.Reason == "NodeNotReady":
+		v.fail("its agent has not reported on it since node "+pod.Spec.NodeName+" was lost",
+			"start the node; if the node is ready, look for a webhook that refuses the pod's status", "holt status")
+	case ready.Reason == "ReadinessGatesNotReady":
+		v.warn(joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
+	case last.Type == corev1.EventTypeWarning && (last.Reason == "FailedMount" || last.Reason == "FailedCreatePodSandBox"):
+		v.fail(joined(last.Reason, last.Message), adviceFor(setupAdvice, last.Message), describe)
+	case probe != nil:
+		v.add(errorIf(v.Now.Sub(ready.LastTransitionTime.Time) > slowStart), joined(cause, probe.Message),
+			"correct the probe's port and path, or read in the log why the program does not answer", logsOfAll(pod))
+	case pod.Status.Phase == corev1.PodPending && slices.ContainsFunc(pod.Status.InitContainerStatuses, runsUnready):
+		v.warn(joined(cause, "an init container still runs"), "read in its log what it waits for", logsOfAll(pod))
+	default:
+		v.warn(joined(cause, cmp.Or(last.Message, ready.Message)), "wait for the pod to start", describe)
+	}
+}
+
+func runsUnready(s corev1.ContainerStatus) bool { return s.State.Running != nil && !s.Ready }
+
+func logsOfAll(pod *corev1.Pod) string {
+	return fmt.Sprintf("kubectl logs %s --all-containers --ignore-errors -n %s", pod.Name, pod.Namespace)
+}

@@ -1,0 +1,102 @@
+package diagnosis
+
+import (
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/agent/networkpolicy"
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/sites/sitefeed"
+)
+
+// judge returns the policies of the visit's namespace, or nil if the caller may not list them.
+func (v visit) judge() *networkpolicy.Judge {
+	namespace := v.key.Namespace
+	if !v.may(policies, namespace, "") {
+		return nil
+	}
+	if v.judges == nil {
+		v.judges = map[string]*networkpolicy.Judge{}
+	}
+	if v.judges[namespace] == nil {
+		all, _ := list[*networkingv1.NetworkPolicy](v, policies)
+		v.judges[namespace] = networkpolicy.NewJudge(all)
+	}
+	return v.judges[namespace]
+}
+
+// admitted asks whether the policies let clients, or else sites, reach a pod's port.
+func (v visit) admitted(pod *corev1.Pod, protocol corev1.Protocol, port uint16, forSite bool) {
+	j := v.judge()
+	if j == nil {
+		return
+	}
+	v.checked("NetworkPolicies")
+	isolating := j.Isolating(pod, networkingv1.PolicyTypeIngress)
+	switch {
+	case len(isolating) == 0:
+	case forSite:
+		if v.siteNodes == nil {
+			v.siteNodes = sitefeed.Serving(v.View)
+		}
+		for _, n := range v.siteNodes[:min(len(v.siteNodes), maxProbes)] {
+			if !j.AdmitsSites(pod, port, n) {
+				v.blocked(isolating, fmt.Sprintf("keeps sites from port %d of the Service's pods", port), fmt.Sprintf(
+					`add the ingress rule {from: [{namespaceSelector: {matchLabels: {holt.dev/sites: "true"}}}], ports: [{port: %d}]}`, port))
+				return
+			}
+		}
+	case !j.AdmitsSome(pod, protocol, port):
+		v.blocked(isolating, fmt.Sprintf("admits no client to %s port %d of the Service's pods", protocol, port),
+			fmt.Sprintf("add an ingress rule for the clients, with the pods' port %d", port))
+	default:
+		v.note("only the clients that these NetworkPolicies admit reach its pods: %s", strings.Join(isolating, ", "))
+	}
+	if !forSite {
+		v.unchecked("the NetworkPolicies of a particular client")
+	}
+}
+
+// egress asks whether the policies let a pod look names up.
+func (v visit) egress(pod *corev1.Pod) {
+	if v.Survey {
+		return
+	}
+	j := v.judge()
+	if j == nil {
+		return
+	}
+	isolating := j.Isolating(pod, networkingv1.PolicyTypeEgress)
+	if len(isolating) == 0 {
+		return
+	}
+	var system map[string]string
+	if o, ok := v.View.Get(fsm.Key{Resource: "namespaces", Name: metav1.NamespaceSystem}); ok {
+		system = o.Value.GetLabels()
+	}
+	if j.AllowsDNS(pod, v.DNS, system) {
+		v.note("it reaches only what these NetworkPolicies allow: %s", strings.Join(isolating, ", "))
+		return
+	}
+	at := v.policy(isolating[0])
+	at.warn("keeps the pod from cluster DNS"+alsoIsolating(isolating),
+		"add the egress rule {ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]}", at.kubectl("edit"))
+}
+
+func (v visit) blocked(isolating []string, cause, next string) {
+	at := v.policy(isolating[0])
+	at.fail(cause+alsoIsolating(isolating), next, at.kubectl("edit"))
+}
+
+func (v visit) policy(name string) visit { return v.at(policies, v.key.Namespace, name) }
+
+func alsoIsolating(isolating []string) string {
+	if len(isolating) == 1 {
+		return ""
+	}
+	return ", as do " + strings.Join(isolating[1:], ", ")
+}

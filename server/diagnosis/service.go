@@ -1,0 +1,249 @@
+package diagnosis
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+const (
+	// maxSampled bounds the ready pods that are examined for one port, and maxProbes the connections of an Examiner.
+	maxSampled = 3
+	maxProbes  = 32
+	noEndpoint = "has no ready endpoint"
+)
+
+func (v visit) service(s *corev1.Service) {
+	if s.Spec.Type == corev1.ServiceTypeExternalName {
+		v.state("is another name for %s", s.Spec.ExternalName)
+		v.externalName(s)
+		return
+	}
+	v.state("has the type %s", s.Spec.Type)
+	if s.Spec.Type == corev1.ServiceTypeLoadBalancer {
+		v.loadBalancer(s)
+	}
+	if owner := metav1.GetControllerOfNoCopy(s); owner != nil && owner.Kind == "Gateway" && len(s.Spec.Selector) == 0 {
+		v.unchecked("the Gateway %s, whose address this Service holds", owner.Name)
+		return
+	}
+	for i, port := range s.Spec.Ports {
+		if i == maxEntries {
+			v.unchecked("more than %d ports of a Service", maxEntries)
+			break
+		}
+		v.endpoints(s, &port, false)
+	}
+	if len(s.Spec.Ports) == 0 {
+		v.endpoints(s, nil, false)
+	}
+}
+
+func (v visit) loadBalancer(s *corev1.Service) {
+	v.checked("the load balancer's address")
+	cause, next := "", "start the controller of its loadBalancerClass, or remove the class"
+	if len(s.Status.LoadBalancer.Ingress) == 0 {
+		cause = "waits for an address"
+	}
+	if s.Spec.LoadBalancerClass == nil {
+		next = "choose another port or address, free that one, or add a range of addresses (docs/network/load-balancers.md)"
+	}
+	if c := meta.FindStatusCondition(s.Status.Conditions, loadbalancer.Condition); c != nil && c.Status == metav1.ConditionFalse {
+		cause = joined(cause, c.Message)
+	}
+	if cause != "" {
+		v.fail(cause, next, v.kubectl("describe"))
+	}
+}
+
+// endpoints examines one port of a Service. port is nil for a headless Service without ports.
+func (v visit) endpoints(s *corev1.Service, port *corev1.ServicePort, forSite bool) {
+	if !v.may(endpointSlices, s.Namespace, "") {
+		return
+	}
+	v.checked("endpoints")
+	type endpoint struct {
+		pod  string
+		port uint16
+	}
+	var sample []endpoint
+	ready, unready := 0, false
+	for o := range v.View.ByIndex(endpointSlices, kinds.ByService, s.Namespace+"/"+s.Name) {
+		slice, number := o.Value.(*discoveryv1.EndpointSlice), uint16(0)
+		if port != nil {
+			if number = ingress.TargetPort(slice, *port); number == 0 {
+				continue
+			}
+		}
+		for _, e := range slice.Endpoints {
+			if !ptr.Deref(e.Conditions.Ready, true) {
+				unready = unready || !ptr.Deref(e.Conditions.Terminating, false)
+				continue
+			}
+			if ready++; e.TargetRef == nil || e.TargetRef.Kind != "Pod" {
+				v.unchecked("whether the endpoints that are not pods answer")
+			} else if one := (endpoint{e.TargetRef.Name, number}); port != nil && len(sample) < maxSampled && !slices.Contains(sample, one) {
+				sample = append(sample, one)
+			}
+		}
+	}
+	if ready == 0 {
+		v.withoutEndpoints(s, port)
+		return
+	}
+	if unready && !v.Survey {
+		selected, _ := v.selected(s)
+		v.pods(slices.DeleteFunc(selected, podutil.Ready), anyFinding)
+	}
+	if ready > maxSampled {
+		v.unchecked("the ports and policies of more than %d pods of a Service", maxSampled)
+	}
+	for _, e := range sample {
+		if pod, _ := read[*corev1.Pod](v.at(pods, s.Namespace, e.pod)); pod != nil {
+			v.admitted(pod, port.Protocol, e.port, forSite)
+			v.listening(pod, port, e.port, forSite)
+		}
+	}
+}
+
+// selected returns the Service's pods, and the other running pods of its namespace.
+func (v visit) selected(s *corev1.Service) (selected, others []*corev1.Pod) {
+	all, _ := list[*corev1.Pod](v, pods)
+	for _, pod := range all {
+		switch {
+		case podrules.HasEnded(pod), pod.DeletionTimestamp != nil:
+		case selects(s, pod.Labels):
+			selected = append(selected, pod)
+		default:
+			others = append(others, pod)
+		}
+	}
+	return selected, others
+}
+
+func selects(s *corev1.Service, set labels.Set) bool {
+	return len(s.Spec.Selector) > 0 && labels.SelectorFromValidatedSet(s.Spec.Selector).Matches(set)
+}
+
+func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
+	if len(s.Spec.Selector) == 0 {
+		v.fail(noEndpoint+", and no selector", "add a selector, or create an EndpointSlice with the label "+discoveryv1.LabelServiceName+
+			" and the names of the Service's ports", "")
+		return
+	}
+	if !v.may(pods, s.Namespace, "") {
+		v.fail(noEndpoint, "start pods that match its selector and have its targetPort", "")
+		return
+	}
+	selected, others := v.selected(s)
+	switch {
+	case len(selected) == 0:
+		v.withoutPods(s, others)
+	case port != nil && port.TargetPort.Type == intstr.String && !slices.ContainsFunc(selected, func(pod *corev1.Pod) bool {
+		return slices.ContainsFunc(podpeer.Of(pod).Ports, func(p podpeer.Port) bool { return p.Name == port.TargetPort.StrVal && p.Protocol == port.Protocol })
+	}):
+		v.fail(fmt.Sprintf("%s: no pod has a %s port with the name %s", noEndpoint, port.Protocol, port.TargetPort.StrVal),
+			"set targetPort to the name or the number of a container's port", "")
+	case slices.ContainsFunc(selected, podutil.Ready):
+		if !v.refusal(v.lastEvent(s, failedCreate, "FailedToUpdateEndpointSlices")) {
+			v.fail(noEndpoint+", although a pod is ready", "wait; if this lasts, look for a lost leader or a failing webhook", "holt status")
+		}
+	default:
+		v.fail(noEndpoint, "make one of its pods ready", "")
+		if !v.Survey {
+			v.pods(selected, anyFinding)
+		}
+	}
+}
+
+// withoutPods follows to the workloads that should have the Service's pods, or names the labels that pods have instead.
+func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
+	cause := fmt.Sprintf("%s: no pod has the labels %s", noEndpoint, labels.Set(s.Spec.Selector))
+	allDeployments, _ := list[*appsv1.Deployment](v, deployments)
+	allSets, _ := list[*appsv1.StatefulSet](v, statefulSets)
+	found := false
+	follow := func(resource string, obj fsm.Value, template labels.Set, replicas *int32) {
+		if !selects(s, template) {
+			return
+		}
+		at := v.at(resource, s.Namespace, obj.GetName())
+		if found = true; ptr.Deref(replicas, 1) == 0 {
+			at.fail("is scaled to 0 replicas, so the Service "+noEndpoint, "scale it up", at.change("scale --replicas=1"))
+		} else if v.fail(cause, "make "+label(resource, obj.GetName())+" start its pods", ""); !v.Survey && at.first() {
+			at.examine(obj)
+		}
+	}
+	for _, d := range allDeployments {
+		follow(deployments, d, d.Spec.Template.Labels, d.Spec.Replicas)
+	}
+	for _, set := range allSets {
+		follow(statefulSets, set, set.Spec.Template.Labels, set.Spec.Replicas)
+	}
+	if found {
+		return
+	}
+	near := map[string]bool{}
+	for _, pod := range others {
+		for key, want := range s.Spec.Selector {
+			if value, has := pod.Labels[key]; has && value != want {
+				near[key+"="+value] = true
+			}
+		}
+	}
+	if len(near) > 0 {
+		cause += "; other pods have " + strings.Join(slices.Sorted(maps.Keys(near))[:min(len(near), maxSampled)], ", ")
+	}
+	v.fail(cause, "correct the Service's selector, or start pods with these labels in its namespace", "")
+}
+
+// listening connects to a pod's target port. A survey connects only for sites, and only to a port that the pod does not declare.
+func (v visit) listening(pod *corev1.Pod, port *corev1.ServicePort, target uint16, forSite bool) {
+	var declared []string
+	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
+		for _, p := range c.Ports {
+			if p.Protocol == port.Protocol {
+				declared = append(declared, strconv.Itoa(int(p.ContainerPort)))
+			}
+		}
+	}
+	known := slices.Contains(declared, strconv.Itoa(int(target)))
+	if v.Survey && (known || !forSite) {
+		return
+	}
+	next := "set targetPort to the port on which the program listens, and let the program listen on all addresses, not only on 127.0.0.1"
+	if !known && len(declared) > 0 {
+		next = "set targetPort to a port that the pod declares: " + strings.Join(declared, ", ")
+	}
+	if port.Protocol == corev1.ProtocolTCP && v.Listens != nil && v.probes < maxProbes {
+		v.probes++
+		if listens, err := v.Listens(v.ctx, pod, target); err == nil {
+			if v.checked("a connection to the targetPort"); !listens {
+				v.fail(fmt.Sprintf("its targetPort is %d, and the pod %s refuses connections there", target, pod.Name), next, "")
+			}
+			return
+		}
+	}
+	v.unchecked("whether the pods listen on %s port %d", port.Protocol, target)
+	if !known && len(declared) > 0 && !v.Survey {
+		v.warn(fmt.Sprintf("its targetPort is %d, which the pod %s does not declare", target, pod.Name), next, "")
+	}
+}

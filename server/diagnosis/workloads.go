@@ -1,0 +1,153 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/daemonset"
+	"github.com/holt-project/holt/server/controllers/deployment"
+	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/controllers/statefulset"
+)
+
+// replicas are the numbers in a workload's status. outdated counts the pods that a rollout has yet to replace.
+type replicas struct {
+	desired, ready, outdated int32
+	observed                 int64
+}
+
+func (r replicas) complete() bool { return r.ready >= r.desired && r.outdated <= 0 }
+
+// workload examines the pods of a workload. causes adds what the controller knows, if pods are missing or outdated.
+func (v visit) workload(obj metav1.Object, r replicas, all []*corev1.Pod, causes func()) {
+	state := fmt.Sprintf("%d/%d ready", r.ready, r.desired)
+	if r.outdated > 0 {
+		state += fmt.Sprintf(", %d to update", r.outdated)
+	}
+	v.state("%s", state)
+	v.checked("replicas")
+	before := len(v.d.Findings)
+	if !r.complete() {
+		causes()
+	}
+	v.pods(slices.DeleteFunc(slices.Clone(all), func(p *corev1.Pod) bool {
+		return podrules.HasEnded(p) || p.DeletionTimestamp != nil && r.complete()
+	}), anyFinding)
+	if !r.complete() && len(v.d.Findings) == before { // the node may reject each new pod
+		v.pods(lastFailed(all), anyFinding)
+	}
+	switch {
+	case len(v.d.Findings) > before:
+	case r.observed < obj.GetGeneration():
+		v.warn("its controller has not recorded the last change", "wait; if this lasts, look for a lost leader or a failing webhook", "holt status")
+	case !r.complete():
+		v.warn("its pods are not all ready and updated", "wait; if this lasts, read its Events", v.kubectl("describe"))
+	}
+	if r.ready == 0 && r.desired > 0 && len(v.d.Findings) > 0 {
+		v.d.Findings[0].Severity = Error
+	}
+}
+
+// lastFailed returns the first failed pod of a list that has the newest first, or nil.
+func lastFailed(all []*corev1.Pod) []*corev1.Pod {
+	if i := slices.IndexFunc(all, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed }); i >= 0 {
+		return all[i : i+1]
+	}
+	return nil
+}
+
+func (v visit) desired(replicas *int32) int32 {
+	if ptr.Deref(replicas, 1) == 0 {
+		v.note("it is scaled to 0 replicas")
+	}
+	return ptr.Deref(replicas, 1)
+}
+
+func (v visit) deployment(d *appsv1.Deployment) {
+	sets, s := controlled[*appsv1.ReplicaSet](v, replicaSets, d), d.Status
+	var all []*corev1.Pod
+	for _, set := range sets {
+		all = append(all, controlled[*corev1.Pod](v, pods, set)...)
+	}
+	r := replicas{v.desired(d.Spec.Replicas), s.ReadyReplicas, s.Replicas - s.UpdatedReplicas, s.ObservedGeneration}
+	v.workload(d, r, all, func() {
+		refused := v.refusedChildren(d, deployment.New)
+		for _, set := range sets {
+			at := v // the chain leaves the ReplicaSet out
+			at.key.Resource, at.key.Name = replicaSets, set.Name
+			refused = at.refusedChildren(set, replicaset.New) || refused
+		}
+		for _, c := range s.Conditions { // the condition has the first refusal, and the Event the last
+			if !refused && c.Type == appsv1.DeploymentReplicaFailure && c.Status == corev1.ConditionTrue {
+				v.refused(c.Message)
+			}
+		}
+		if d.Spec.Paused {
+			v.warn("its rollout is paused", "resume the rollout", v.change("rollout resume"))
+		}
+	})
+	for _, c := range s.Conditions {
+		if !r.complete() && c.Type == appsv1.DeploymentProgressing && c.Status == corev1.ConditionFalse {
+			v.fail(c.Message, "remove the cause in its pods, or roll the Deployment back", v.change("rollout undo"))
+		}
+	}
+}
+
+func (v visit) statefulSet(s *appsv1.StatefulSet) {
+	r := replicas{v.desired(s.Spec.Replicas), s.Status.ReadyReplicas, s.Status.Replicas - s.Status.UpdatedReplicas, s.Status.ObservedGeneration}
+	if u := s.Spec.UpdateStrategy.RollingUpdate; u != nil {
+		r.outdated -= ptr.Deref(u.Partition, 0)
+	}
+	all := controlled[*corev1.Pod](v, pods, s)
+	v.workload(s, r, all, func() {
+		v.refusedChildren(s, statefulset.New)
+		for _, pod := range all {
+			if r.outdated <= 0 || pod.DeletionTimestamp != nil || pod.Labels[appsv1.StatefulSetRevisionLabel] == s.Status.UpdateRevision {
+				continue
+			}
+			switch at := v.at(pods, pod.Namespace, pod.Name); {
+			case s.Spec.UpdateStrategy.Type == appsv1.OnDeleteStatefulSetStrategyType:
+				at.warn("has an old template, and the update strategy is OnDelete", "delete the pod", at.change("delete"))
+				return
+			case !podutil.Ready(pod):
+				if !v.plans(statefulset.New(), controllers.Delete) {
+					at.add(errorIf(r.ready == 0), "has an old template, and the rollout waits for it to be ready",
+						"if the new template corrects the pod's fault, delete the pod", at.change("delete"))
+				}
+				return
+			}
+		}
+	})
+}
+
+func (v visit) daemonSet(d *appsv1.DaemonSet) {
+	s := d.Status
+	r := replicas{s.DesiredNumberScheduled, s.NumberReady, s.CurrentNumberScheduled - s.UpdatedNumberScheduled, s.ObservedGeneration}
+	v.workload(d, r, controlled[*corev1.Pod](v, pods, d), func() {
+		v.refusedChildren(d, daemonset.New)
+		if r.outdated > 0 && d.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType {
+			v.warn("has pods with an old template, and its update strategy is OnDelete", "delete these pods", v.kubectl("describe"))
+		}
+	})
+	if !v.Survey && r.desired == 0 && r.observed >= d.Generation {
+		v.warn("no node is meant for its pods", "correct the template's nodeSelector, affinity or tolerations, or label a node", v.kubectl("describe"))
+	}
+}
+
+func (v visit) replicaSet(s *appsv1.ReplicaSet) {
+	r := replicas{v.desired(s.Spec.Replicas), s.Status.ReadyReplicas, 0, s.Status.ObservedGeneration}
+	v.workload(s, r, controlled[*corev1.Pod](v, pods, s), func() { v.refusedChildren(s, replicaset.New) })
+}
+
+func (v visit) replicationController(c *corev1.ReplicationController) {
+	r := replicas{v.desired(c.Spec.Replicas), c.Status.ReadyReplicas, 0, c.Status.ObservedGeneration}
+	v.workload(c, r, controlled[*corev1.Pod](v, pods, c), func() { v.refusedChildren(c, replicaset.NewReplicationControllers) })
+}

@@ -1,0 +1,110 @@
+package explain
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/fairness"
+	"github.com/holt-project/holt/server/raftlog"
+)
+
+// Path answers a GET with the parameters kind, namespace and name with a diagnosis.Diagnosis.
+const Path = "/holt/v1/diagnosis"
+
+const (
+	// connectTimeout bounds the connections to pods. requestTimeout bounds the wait for the state, and for the client.
+	connectTimeout = 5 * time.Second
+	requestTimeout = time.Minute
+)
+
+// limits bound the examinations of one server. A share is that of one user.
+var limits = fairness.Limits{Seats: 8, Share: 4, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
+
+// Diagnoses serves Path.
+type Diagnoses struct {
+	state raftlog.State
+	cfg   diagnosis.Config
+	authz admission.Authorizer
+	gate  *fairness.Gate
+}
+
+// NewDiagnoses returns the handler.
+func NewDiagnoses(state raftlog.State, cfg diagnosis.Config, authz admission.Authorizer) *Diagnoses {
+	return &Diagnoses{state, cfg, authz, fairness.New(limits)}
+}
+
+// Serve answers the request of an authenticated user.
+func (h *Diagnoses) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
+	if r.Method != http.MethodGet {
+		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
+		return
+	}
+	seat, err := h.gate.Enter(r.Context(), user.Name)
+	if err != nil {
+		w.Header().Set("Retry-After", "1")
+		admin.WriteStatus(w, http.StatusTooManyRequests, "other examinations are under way: try again in a moment")
+		return
+	}
+	defer seat.Leave()
+	code, answer := h.answer(r, user)
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(requestTimeout)) // fails only on a closed connection
+	admin.WriteJSON(w, code, answer)
+}
+
+func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
+	query := r.URL.Query()
+	kind, known := diagnosis.KindNamed(query.Get("kind"))
+	key := fsm.Key{Resource: kind.Resource, Name: query.Get("name")}
+	if kind.Namespaced() {
+		key.Namespace = query.Get("namespace")
+	}
+	if !known || key.Name == "" || kind.Namespaced() && key.Namespace == "" || strings.ContainsAny(key.Namespace+key.Name, "/\x00") {
+		return failure(apierrors.NewBadRequest("give the parameters kind, namespace and name; holt why --help lists the kinds"))
+	}
+	if err := h.state.Linearize(ctx); err != nil {
+		return failure(apierrors.NewServiceUnavailable(err.Error()))
+	}
+	may, resource := h.rightsOf(ctx, user), diagnosis.GroupResource(key.Resource)
+	if !may("get", key) {
+		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs the right to get it, which the user %q lacks", user.Name)))
+	}
+	v := h.state.View()
+	o, ok := v.Get(key)
+	if !ok {
+		return failure(apierrors.NewNotFound(resource, key.Name))
+	}
+	connecting, stop := context.WithTimeout(ctx, connectTimeout)
+	defer stop()
+	return http.StatusOK, (&diagnosis.Examiner{Config: h.cfg, View: v, Now: time.Now(), May: may}).Examine(connecting, o)
+}
+
+// rightsOf returns diagnosis.Examiner's May, which asks the authorizer once for each question.
+func (h *Diagnoses) rightsOf(ctx context.Context, user auth.User) func(string, fsm.Key) bool {
+	type question struct {
+		verb string
+		key  fsm.Key
+	}
+	answers := map[question]bool{}
+	return func(verb string, key fsm.Key) bool {
+		allowed, asked := answers[question{verb, key}]
+		if !asked {
+			r := diagnosis.GroupResource(key.Resource)
+			allowed, _ = h.authz.Authorize(ctx, auth.Attributes{User: user, ResourceRequest: true, Verb: verb, Group: r.Group, Version: "v1",
+				Resource: r.Resource, Namespace: key.Namespace, Name: key.Name})
+			answers[question{verb, key}] = allowed
+		}
+		return allowed
+	}
+}
