@@ -13,6 +13,7 @@ import (
 var claimAdvice = []advice{
 	{"not found", "create the StorageClass, or create the claim again with a class that kubectl get storageclass lists"},
 	{"access modes", "create the claim again with ReadWriteOnce, which the pods of one node can share, or provide a PersistentVolume"},
+	{"no-provisioner", "create a PersistentVolume of that class, with the claim's size and access modes"},
 	{"external provisioner", "start that provisioner, or create the claim again with the class local"},
 	{"no storage class is set", "create a PersistentVolume that fits, or create the claim again with a storageClassName"},
 	{"already bound", "name another volume in a new claim, or remove the volume's claimRef if its data may be reused"},

@@ -78,9 +78,6 @@ func (d *Diagnosis) Add(f Finding) {
 	}
 }
 
-// Failed reports whether a finding is an error.
-func (d *Diagnosis) Failed() bool { return len(d.Findings) > 0 && d.Findings[0].Severity == Error }
-
 func addOnce(list *[]string, text string) {
 	if text = OneLine(text, MaxText); len(*list) < maxEntries && !slices.Contains(*list, text) {
 		*list = append(*list, text)

@@ -37,3 +37,13 @@ func TestExplain(t *testing.T) {
 		t.Errorf("%+v", e)
 	}
 }
+
+func TestExplainPromisesNoNodeBeforeTheVolume(t *testing.T) {
+	c, loops := volumeCluster(t)
+	c.Create(claimOf("shared", "local", corev1.ReadWriteMany), podUsing("p", "shared"))
+	c.Settle(nil, loops...)
+	e := scheduler.Explain(c.Store.View(), ct.Get[*corev1.Pod](c, "p"))
+	if want := "It is placed only when its claim shared has a volume. Apart from that, 1 of 2 nodes admit it."; e.Status != want {
+		t.Errorf("got %q, want %q", e.Status, want)
+	}
+}
