@@ -102,7 +102,7 @@ func (v visit) placement(pod *corev1.Pod, e scheduler.Explanation) {
 	case len(pod.Spec.SchedulingGates) > 0:
 		v.warn(e.Status, "start the controller that removes the gates, or remove spec.schedulingGates", v.kubectl("edit"))
 	case e.Nearest != "":
-		v.add(errorIf(pod.Status.NominatedNodeName == ""), e.Status+" Node "+e.Nearest+" misses the least.", strings.Join(e.Help, " "), "")
+		v.add(errorIf(pod.Status.NominatedNodeName == ""), e.Status+" Node "+e.Nearest+" misses the least.", strings.Join(slices.Compact(slices.Clone(e.Help)), " "), "")
 	case len(e.Nodes) > 0:
 		v.warn(e.Status, "wait; if the pod stays without a node, look for a pending claim, or a webhook that refuses its binding", "holt status")
 	case slices.ContainsFunc(scheduler.Profiles(), func(p scheduler.Profile) bool { return p.Name == pod.Spec.SchedulerName }):
