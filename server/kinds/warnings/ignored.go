@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
 // networkPluginPrefixes begin the pod annotations that CNI plug-ins read.
@@ -39,7 +40,7 @@ func ignoredInPod(l *List, annotations map[string]string, spec *corev1.PodSpec, 
 		}
 	}
 	seLinux(ptr.Deref(spec.SecurityContext, corev1.PodSecurityContext{}).SELinuxOptions, root.Child("spec"))
-	eachContainer(spec, root.Child("spec"), func(c *corev1.Container, at *field.Path) {
+	podspec.EachContainer(spec, root.Child("spec"), func(c *corev1.Container, at *field.Path) {
 		seLinux(ptr.Deref(c.SecurityContext, corev1.SecurityContext{}).SELinuxOptions, at)
 		if len(c.VolumeDevices) > 0 {
 			l.add("%s: Holt has no block volumes, so the pod does not start", at.Child("volumeDevices"))
