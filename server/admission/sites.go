@@ -53,7 +53,7 @@ func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
 		return nil
 	}
 	if a.Subresource == "" {
-		for _, p := range ingress.Check(in, sitefeed.CAs(a.View)) {
+		for _, p := range ingress.Check(in, sitefeed.Lookup(a.View)) {
 			a.Warn(p.Message)
 		}
 	}

@@ -72,7 +72,7 @@ func (cfg Config) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Pl
 
 // servedTargets returns the targets of all Ingresses as pending. Only nodes can look them up, because their resolvers count.
 func servedTargets(v fsm.View) map[external.Target][]netip.Addr {
-	targets := sitefeed.Targets(v, new(ingress.Translator).Translate(sitefeed.Ingresses(v), sitefeed.CAs(v)))
+	targets := sitefeed.Targets(v, new(ingress.Translator).Translate(sitefeed.Ingresses(v), sitefeed.Lookup(v)))
 	kept := map[external.Target][]netip.Addr{}
 	for _, t := range external.First(external.MaxKept, maps.Keys(targets)) {
 		kept[t] = nil

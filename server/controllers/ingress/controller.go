@@ -50,7 +50,7 @@ func problemsOf(t *ingress.Translator, v fsm.View, others []HostClaims) map[*net
 			claims = append(claims, o.List(v)...)
 		}
 	}
-	r := t.Translate(all, sitefeed.CAs(v), claims...)
+	r := t.Translate(all, sitefeed.Lookup(v), claims...)
 	for key, refusals := range sitefeed.Refusals(v, func() *ingress.Result { return r }) {
 		o, _ := v.Get(key) // the translation has it from the view
 		in := o.Value.(*networkingv1.Ingress)

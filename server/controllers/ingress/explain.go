@@ -79,7 +79,7 @@ func NewExaminer(v fsm.View, others ...HostClaims) *Examiner {
 	var t ingress.Translator
 	x := &Examiner{v, sitefeed.IngressClasses(v), problemsOf(&t, v, others), map[fsm.Key][]external.Target{}, map[uint16]*Explanation{}}
 	if unresolved := Unresolved(v); len(unresolved) > 0 {
-		targets := sitefeed.Targets(v, t.Translate(sitefeed.Ingresses(v), sitefeed.CAs(v)))
+		targets := sitefeed.Targets(v, t.Translate(sitefeed.Ingresses(v), sitefeed.Lookup(v)))
 		for _, target := range slices.SortedFunc(maps.Keys(unresolved), external.Target.Compare) {
 			for name := range targets[target] {
 				key := fsm.Key{Namespace: target.Namespace, Name: name}
@@ -122,7 +122,7 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 		}
 		e.add(Finding{Topic: "endpoints"}, "the %s %s does not resolve on the nodes: %s", t.Kind, t.Host, next)
 	}
-	for _, rule := range ingress.Rules(in, sitefeed.CAs(x.view)) {
+	for _, rule := range ingress.Rules(in, sitefeed.Lookup(x.view)) {
 		e.checkRule(x.view, rule)
 	}
 	if x.nodes[e.Port] == nil {

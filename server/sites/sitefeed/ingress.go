@@ -53,8 +53,8 @@ func Ingresses(v fsm.View) []*networkingv1.Ingress {
 // IngressTLS returns the entries under spec.tls of the Ingresses that Holt serves.
 func IngressTLS(v fsm.View) []ingress.TLS { return ingress.TLSOf(Ingresses(v)) }
 
-// CAs reads the view's trusted certificates and Services for a translation.
-func CAs(v fsm.View) ingress.Lookup {
+// Lookup reads the view's trusted certificates and Services for a translation.
+func Lookup(v fsm.View) ingress.Lookup {
 	return ingress.Lookup{
 		CAs: func(namespace, name string) string { return ingress.CAsOf(Secret(v, namespace, name)) },
 		Service: func(namespace, name string) *corev1.Service {
