@@ -259,7 +259,7 @@ func (r *snippetReader) editAnswers(s *routing.Snippet, d nginxconf.Directive) b
 	case rewrites && slices.Equal(args, []string{"off"}):
 	case rewrites && len(args) == 2:
 		if strings.HasPrefix(args[0], "~") {
-			r.err = cmp.Or(r.err, errors.New("Holt replaces only plain text in redirects and cookies"))
+			r.err = cmp.Or(r.err, errors.New("only plain text can be replaced in redirects and cookies"))
 		}
 		s.Rewrites = append(s.Rewrites, routing.AnswerRewrite{Part: part, From: r.line(args[0]), To: r.line(args[1])})
 	default:

@@ -78,7 +78,7 @@ func (p *parser) finish(words []string, depth int) (d Directive, err error) {
 	switch {
 	case end == ';':
 	case depth == maxDepth, strings.HasSuffix(d.Name, "_lua_block"): // Lua has another syntax
-		err = fmt.Errorf("Holt does not understand the block of %.40q", d.Name)
+		err = fmt.Errorf("the block of %.40q is not supported", d.Name)
 	default:
 		d.Block, err = p.block(depth + 1)
 	}
