@@ -145,9 +145,13 @@ func classProblem(classes ingress.Classes, name string) string {
 	return fmt.Sprintf("the class %s does not exist", name)
 }
 
+func alwaysAnswers(s *routing.Snippet) bool {
+	return slices.ContainsFunc(s.Steps, func(step routing.Step) bool { return step.If == nil && step.Answer != nil })
+}
+
 func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 	var backends []routing.Backend
-	if rule.Filters.Redirect == nil {
+	if rule.Filters.Redirect == nil && !slices.ContainsFunc(rule.Snippets, alwaysAnswers) {
 		backends = slices.Clone(rule.Backends)
 	}
 	if a := rule.ExternalAuth; a != nil && a.Backend != nil {

@@ -131,6 +131,18 @@ func TestExplain(t *testing.T) {
 	expect("expired")
 }
 
+func TestABackendBehindAFixedAnswerIsNotExamined(t *testing.T) {
+	for snippet, backends := range map[string]int{"return 204;": 0, "if ($arg_a) { return 204; }": 1} {
+		c := ct.New(t)
+		c.Create(NewClass(true))
+		c.Create(ingresstest.New("i", "Prefix h.example/ a", "configuration-snippet: "+snippet))
+		in := ct.Get[*networkingv1.Ingress](c, "i")
+		if got := NewExaminer(c.Store.View()).Explain(in, time.Now()).Backends; len(got) != backends {
+			t.Errorf("%s: %v", snippet, got)
+		}
+	}
+}
+
 func TestExplainACanary(t *testing.T) {
 	c := ct.New(t)
 	c.Create(NewClass(true))
