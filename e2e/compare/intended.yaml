@@ -6,6 +6,9 @@
 - manual: repeats its warnings whenever the generation changes
   match:
   - '^warning that Holt adds: .* \| update '
+- manual: at most 16 warnings of 512 characters
+  match:
+  - '^warning that Holt \w+: .* \| create .* = "a{150}'
 - manual: no warning that Endpoints are deprecated
   match:
   - '^warning that Holt lacks: (v1 Endpoints is deprecated|spec.serviceAccountTokenInSecrets)'
