@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -19,6 +20,8 @@ import (
 type snapshots struct {
 	raft.SnapshotStore
 	dir string
+	// reaping is held while a finished snapshot removes older ones, and while the files of a snapshot are checksummed.
+	reaping sync.Mutex
 }
 
 func openSnapshots(dir string, log hclog.Logger) (*snapshots, error) {
@@ -26,7 +29,7 @@ func openSnapshots(dir string, log hclog.Logger) (*snapshots, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &snapshots{store, filepath.Join(dir, "snapshots")} // the library's name for it
+	s := &snapshots{SnapshotStore: store, dir: filepath.Join(dir, "snapshots")} // the library's name for it
 	return s, s.removeUnfinished()
 }
 
@@ -62,10 +65,15 @@ type summedSink struct {
 
 // Close implements io.Closer.
 func (s *summedSink) Close() error {
+	s.store.reaping.Lock()
+	defer s.store.reaping.Unlock()
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
 	}
 	meta, err := os.ReadFile(s.store.meta(s.ID()))
+	if errors.Is(err, fs.ErrNotExist) { // newer snapshots were finished meanwhile, so the library has removed this one
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -74,6 +82,8 @@ func (s *summedSink) Close() error {
 
 // List implements raft.SnapshotStore. It fails with ErrDamaged.
 func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
+	s.reaping.Lock()
+	defer s.reaping.Unlock()
 	list, err := s.SnapshotStore.List()
 	if err != nil {
 		return nil, err
