@@ -3,6 +3,7 @@ package namespace_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -37,7 +38,7 @@ func goes(c *ct.Cluster) bool {
 // terminate deletes the namespace, and lets the time pass in which it keeps its content.
 func terminate(c *ct.Cluster) {
 	c.Delete(ct.Get[*corev1.Namespace](c, "default"))
-	c.Now = c.Now.Add(5 * time.Second)
+	c.Now = ct.Get[*corev1.Namespace](c, "default").DeletionTimestamp.Add(5 * time.Second)
 }
 
 // told is a condition of the namespace, with its reason.
@@ -88,18 +89,20 @@ func TestEverythingGoes(t *testing.T) {
 
 // kubectl delete -f deletes a file's namespace first, and reports the objects that it does not find afterwards.
 func TestContentStaysForFiveSeconds(t *testing.T) {
-	c, loop := newCluster(t)
-	c.Create(config("content"), ct.Pod("p", nil))
-	c.Delete(ct.Get[*corev1.Namespace](c, "default"))
-	c.Now = c.Now.Add(4 * time.Second)
-	c.Idle(loop)
-	if at := loop.Next(); !at.Equal(c.Now.Add(time.Second)) {
-		t.Fatalf("planned again at %v, and now is %v", at, c.Now)
-	}
-	c.Now = loop.Next()
-	if c.Settle(nil, loop); !goes(c) {
-		t.Error("the namespace is still there")
-	}
+	synctest.Test(t, func(t *testing.T) { // writes get their timestamps from the clock
+		c, loop := newCluster(t)
+		c.Create(config("content"), ct.Pod("p", nil))
+		c.Delete(ct.Get[*corev1.Namespace](c, "default"))
+		c.Now = c.Now.Add(4 * time.Second)
+		c.Idle(loop)
+		if at := loop.Next(); !at.Equal(c.Now.Add(time.Second)) {
+			t.Fatalf("planned again at %v, and now is %v", at, c.Now)
+		}
+		c.Now = loop.Next()
+		if c.Settle(nil, loop); !goes(c) {
+			t.Error("the namespace is still there")
+		}
+	})
 }
 
 func TestHeldByAFinalizer(t *testing.T) {

@@ -91,20 +91,22 @@ func TestPodThatMustNotRunTwiceOfANodeThatIsGone(t *testing.T) {
 }
 
 func TestNewPodWaitsForTheNodeThatItNames(t *testing.T) {
-	w := newWorld(t, 0)
-	for _, name := range []string{"late", "never"} {
-		p := ct.Pod(name, nil)
-		p.Spec.NodeName, p.Finalizers = name, []string{"example.com/hold"}
-		w.Create(p)
-	}
-	w.Now = w.Now.Add(39 * time.Second)
-	w.Idle(w.loop)
-	w.Create(ct.Node("late", 10, w.Now))
-	w.Now = w.Now.Add(time.Second)
-	w.failedAndGone("never")
-	if p := ct.Get[*corev1.Pod](w.Cluster, "late"); p.Status.Phase != corev1.PodPending {
-		t.Errorf("the pod of the late node is %s", p.Status.Phase)
-	}
+	synctest.Test(t, func(t *testing.T) { // writes get their timestamps from the clock
+		w := newWorld(t, 0)
+		for _, name := range []string{"late", "never"} {
+			p := ct.Pod(name, nil)
+			p.Spec.NodeName, p.Finalizers = name, []string{"example.com/hold"}
+			w.Create(p)
+		}
+		w.Now = w.Now.Add(39 * time.Second)
+		w.Idle(w.loop)
+		w.Create(ct.Node("late", 10, w.Now))
+		w.Now = w.Now.Add(time.Second)
+		w.failedAndGone("never")
+		if p := ct.Get[*corev1.Pod](w.Cluster, "late"); p.Status.Phase != corev1.PodPending {
+			t.Errorf("the pod of the late node is %s", p.Status.Phase)
+		}
+	})
 }
 
 func TestPodThatNobodyRan(t *testing.T) {

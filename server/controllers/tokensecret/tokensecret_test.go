@@ -3,6 +3,7 @@ package tokensecret_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -61,29 +62,31 @@ func TestSecretsGetTokens(t *testing.T) {
 }
 
 func TestSecretsGoWithTheirAccount(t *testing.T) {
-	c := ct.New(t)
-	robot := account("robot")
-	c.Now = time.Now().Truncate(time.Second)
-	c.Create(secret("mine", "robot"), secret("lost", "nobody"))
-	loop := c.Loop(tokensecret.New(&signer{}))
-	c.Now = c.Now.Add(4 * time.Second)
-	c.Idle(loop)
-	c.Create(robot) // later in the same file
-	c.Settle(nil, loop)
-	if s := ct.Get[*corev1.Secret](c, "mine"); len(s.Data["token"]) == 0 {
-		t.Fatalf("no token: %+v", s)
-	}
-	c.Remove(robot)
-	c.Create(account("robot")) // another one of the name
-	c.Settle(nil, loop)
-	if all := ct.List[*corev1.Secret](c); len(all) != 1 || all[0].Name != "lost" {
-		t.Fatalf("a token is not revoked at once: %+v", all)
-	}
-	c.Now = c.Now.Add(time.Second)
-	c.Settle(nil, loop)
-	if all := ct.List[*corev1.Secret](c); len(all) != 0 {
-		t.Errorf("%+v", all)
-	}
+	synctest.Test(t, func(t *testing.T) { // writes get their timestamps from the clock
+		c := ct.New(t)
+		robot := account("robot")
+		c.Now = time.Now().Truncate(time.Second)
+		c.Create(secret("mine", "robot"), secret("lost", "nobody"))
+		loop := c.Loop(tokensecret.New(&signer{}))
+		c.Now = c.Now.Add(4 * time.Second)
+		c.Idle(loop)
+		c.Create(robot) // later in the same file
+		c.Settle(nil, loop)
+		if s := ct.Get[*corev1.Secret](c, "mine"); len(s.Data["token"]) == 0 {
+			t.Fatalf("no token: %+v", s)
+		}
+		c.Remove(robot)
+		c.Create(account("robot")) // another one of the name
+		c.Settle(nil, loop)
+		if all := ct.List[*corev1.Secret](c); len(all) != 1 || all[0].Name != "lost" {
+			t.Fatalf("a token is not revoked at once: %+v", all)
+		}
+		c.Now = c.Now.Add(time.Second)
+		c.Settle(nil, loop)
+		if all := ct.List[*corev1.Secret](c); len(all) != 0 {
+			t.Errorf("%+v", all)
+		}
+	})
 }
 
 // Under an older release a role could create a revocation of this type, and delete the account later.

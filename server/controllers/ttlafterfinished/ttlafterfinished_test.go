@@ -2,6 +2,7 @@ package ttlafterfinished_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
@@ -48,24 +49,26 @@ func TestDeletesAJobAndItsPods(t *testing.T) {
 }
 
 func TestAJobThatEndsAtOnceStaysForItsClient(t *testing.T) {
-	c := ct.New(t)
-	c.Now = time.Now().Truncate(time.Second)
-	template := ct.Template(nil, "app")
-	template.Spec.RestartPolicy = corev1.RestartPolicyNever
-	c.Create(&batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: "once"},
-		Spec: batchv1.JobSpec{Template: template, TTLSecondsAfterFinished: ptr.To[int32](0)}})
-	loops, k := c.Loops(job.New(), ttlafterfinished.New(), garbage.New(c.Kinds)), c.Kubelet("n1")
-	c.Settle(k, loops...)
-	ct.EditStatus(c, ct.List[*corev1.Pod](c)[0].Name, func(p *corev1.Pod) { p.Status.Phase = corev1.PodSucceeded })
-	c.Settle(k, loops...)
-	c.Now = c.Now.Add(4 * time.Second)
-	c.Settle(k, loops...)
-	if j, there := ct.Find[*batchv1.Job](c, "once"); !there || j.Status.CompletionTime == nil || len(ct.List[*corev1.Pod](c)) != 1 {
-		t.Fatalf("the Job or its pod is gone, or the Job has not finished: %+v", j)
-	}
-	c.Now = c.Now.Add(time.Second)
-	c.Settle(k, loops...)
-	if _, there := ct.Find[*batchv1.Job](c, "once"); there {
-		t.Error("the Job is still there")
-	}
+	synctest.Test(t, func(t *testing.T) { // writes get their timestamps from the clock
+		c := ct.New(t)
+		c.Now = time.Now().Truncate(time.Second)
+		template := ct.Template(nil, "app")
+		template.Spec.RestartPolicy = corev1.RestartPolicyNever
+		c.Create(&batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: "once"},
+			Spec: batchv1.JobSpec{Template: template, TTLSecondsAfterFinished: ptr.To[int32](0)}})
+		loops, k := c.Loops(job.New(), ttlafterfinished.New(), garbage.New(c.Kinds)), c.Kubelet("n1")
+		c.Settle(k, loops...)
+		ct.EditStatus(c, ct.List[*corev1.Pod](c)[0].Name, func(p *corev1.Pod) { p.Status.Phase = corev1.PodSucceeded })
+		c.Settle(k, loops...)
+		c.Now = c.Now.Add(4 * time.Second)
+		c.Settle(k, loops...)
+		if j, there := ct.Find[*batchv1.Job](c, "once"); !there || j.Status.CompletionTime == nil || len(ct.List[*corev1.Pod](c)) != 1 {
+			t.Fatalf("the Job or its pod is gone, or the Job has not finished: %+v", j)
+		}
+		c.Now = c.Now.Add(time.Second)
+		c.Settle(k, loops...)
+		if _, there := ct.Find[*batchv1.Job](c, "once"); there {
+			t.Error("the Job is still there")
+		}
+	})
 }
