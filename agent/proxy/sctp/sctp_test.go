@@ -138,7 +138,7 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	expect("load balancer from the node", node, balancer, server, node)
 	expect("outside the source ranges", client, balancer, server, host{})
 	expect("backend elsewhere", outside, nodePort, outside, node)
-	expect("the node as a backend", client, clusterIP, node, host{})
+	expect("the node as a backend", client, clusterIP, node, client)
 	p.UpdateHostPorts([]*corev1.Pod{{Spec: corev1.PodSpec{Containers: []corev1.Container{{
 		Ports: []corev1.ContainerPort{{Protocol: corev1.ProtocolSCTP, HostPort: 99, ContainerPort: backendPort}}}}}}}, map[string]dualstack.Addrs{"": {server.ip}})
 	expect("host port", outside, netip.AddrPortFrom(node.ip, 99), server, outside)
