@@ -31,6 +31,21 @@ func (h *handover) anybody(ctx context.Context) error {
 	return h.first(ctx, h.to)
 }
 
+// awaitSuccessor waits until the next leader has reached this server. A server that closed its port before that would not learn
+// who leads, and could not forward the writes that it has accepted.
+func (h *handover) awaitSuccessor(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*h.leadership.cfg.timers.now().Election)
+	defer cancel()
+	for changed := h.leadership.changed.wait(); h.leadership.leaderless(); changed = h.leadership.changed.wait() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("no other server has announced that it leads: %w", context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
 // evade makes another server start an election at once. It works while raft's loop hangs in a write. This server would not
 // notice the election then, so it asks the target for its term.
 func (h *handover) evade(ctx context.Context) error {

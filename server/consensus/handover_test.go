@@ -42,8 +42,12 @@ func TestHandoverLosesNothing(t *testing.T) {
 		})
 	}
 	for range 10 {
-		if err := c.leader().TransferLeadership(c.ctx()); err != nil {
+		leader := c.leader()
+		if err := leader.TransferLeadership(c.ctx()); err != nil {
 			t.Error(err)
+		}
+		if successor, _, _ := leader.Leader(); successor == "" {
+			t.Errorf("%s does not know its successor: with its port closed it would never learn where to send its writes", leader.name)
 		}
 	}
 	close(done)

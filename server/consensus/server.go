@@ -117,14 +117,18 @@ func (s *Server) Snapshot(ctx context.Context) error {
 	return s.engine.compactor.cut(ctx)
 }
 
-// TransferLeadership hands leadership to another server, if this one leads and there is another.
+// TransferLeadership hands leadership to another server, if this one leads and there is another. It returns when this
+// server knows the next leader.
 func (s *Server) TransferLeadership(ctx context.Context) error {
 	ctx, cancel := s.life.bounded(ctx)
 	defer cancel()
 	if !s.leadership.leads() || len(s.members.voters()) < 2 {
 		return nil
 	}
-	return s.handover.anybody(ctx)
+	if err := s.handover.anybody(ctx); err != nil {
+		return err
+	}
+	return s.handover.awaitSuccessor(ctx)
 }
 
 // Close hands leadership to another server if it can, and stops. It joins every goroutine; ctx bounds how long it
