@@ -116,7 +116,7 @@ func (c *threatCluster) readTheFeed(t *testing.T, node party) {
 	owner := c.user(t, "owner")
 	owner.may(t, "POST "+c.api+"/api/v1/namespaces/owner/secrets {metadata: {name: mixed}, stringData: {tls.crt: needed, password: planted}}")
 	owner.may(t, "POST "+c.api+"/apis/networking.k8s.io/v1/namespaces/owner/ingresses {metadata: {name: mixed}, "+
-		"spec: {tls: [{hosts: [mixed.owner.test], secretName: mixed}], rules: [{host: mixed.owner.test}]}}")
+		"spec: {tls: [{hosts: [mixed.test], secretName: mixed}], rules: [{host: mixed.test}]}}")
 	req, err := http.NewRequestWithContext(within(t, bound), http.MethodGet, c.api+feed.Path, nil)
 	testkit.Must(t, err)
 	resp, err := node.client.Do(req)
