@@ -3,7 +3,7 @@
 
 : "${release:?}" # from run.sh
 
-default_steps() { echo example limits oom agent_restart network firewall reboot local_cluster; }
+default_steps() { echo example limits series oom refusal agent_restart network firewall reboot local_cluster; }
 
 # The files are installed by hand, without networkd's drop-in.
 step_install() {
@@ -37,6 +37,18 @@ step_limits() {
 	on 1 '! ls -l $(pgrep holt-shim | sed "s,.*,/proc/&/fd,") | grep inotify'
 }
 
+has_series() { kubectl get --raw "/api/v1/nodes/$(kubectl get pod limited -o 'jsonpath={.spec.nodeName}')/proxy/metrics/cadvisor" | grep -E "$1"; }
+
+# CI has cgroup v1, whose counters are in other files.
+step_series() {
+	kubectl exec limited -- toolbox say 20 1000 >/dev/null
+	kubectl exec limited -- toolbox write /written text
+	on 1 sync
+	for series in cpu_cfs_periods_total cpu_cfs_throttled_periods_total memory_cache fs_writes_bytes_total network_transmit_bytes_total; do
+		eventually has_series "^container_$series\{.*\} [1-9]"
+	done
+}
+
 step_oom() {
 	kubectl run hog --image=holt.local/toolbox:1 --restart=Never --override-type=strategic \
 		--overrides='{"spec":{"containers":[{"name":"hog","resources":{"limits":{"memory":"32Mi"}}}]}}' -- hog 100
@@ -45,6 +57,15 @@ step_oom() {
 }
 
 pod_reaches_service() { prints whoami- timeout 60 kubectl exec client -- toolbox wget http://whoami/; }
+
+# The kernel has to load the modules that hold a handshake. The open port shows that the proxy has the Service's endpoints.
+step_refusal() {
+	kubectl create service clusterip half-open --tcp=80:8080 --tcp=81:9
+	kubectl set selector service half-open app=whoami
+	eventually prints whoami- kubectl exec client -- toolbox wget http://half-open/
+	prints 'connect: connection refused' sh -c '! kubectl exec client -- toolbox wget http://half-open:81/ 2>&1'
+	kubectl delete service half-open
+}
 
 step_agent_restart() {
 	local before
