@@ -5,8 +5,13 @@ import (
 	"time"
 )
 
-// idleLifetime is how long a Cache keeps a document after the last request for it has ended.
-const idleLifetime = time.Minute
+// A Cache keeps a document for idleLifetime after the last request for it has ended, and longer by buildFactor times the
+// duration of its build. Otherwise a user of a slow server would wait for a build after each short pause.
+const (
+	idleLifetime = time.Minute
+	buildFactor  = 10
+	maxLifetime  = 15 * time.Minute
+)
 
 // Cache keeps the recently used documents, one version for each name. The zero value is ready for use.
 type Cache struct {
@@ -22,6 +27,7 @@ type entry struct {
 	turn    chan struct{} // full during a build, so that a name has one build at a time; guards what follows
 	version string
 	doc     *Document
+	took    time.Duration // the build of doc; the last user reads it without the turn
 }
 
 // Get returns the document with this name and version, and builds it if necessary. Errors are not kept.
@@ -32,11 +38,12 @@ func (c *Cache) Get(name, version string, build func() (*Document, error)) (*Doc
 	defer func() { <-e.turn }()
 	if e.doc == nil || e.version != version {
 		e.doc = nil // frees the old document during the build
+		began := time.Now()
 		doc, err := build()
 		if err != nil {
 			return nil, err
 		}
-		e.doc, e.version = doc, version
+		e.doc, e.version, e.took = doc, version, time.Since(began)
 	}
 	return e.doc, nil
 }
@@ -66,7 +73,7 @@ func (c *Cache) release(name string, e *entry) {
 		return
 	}
 	var expiry *time.Timer
-	expiry = time.AfterFunc(idleLifetime, func() {
+	expiry = time.AfterFunc(min(idleLifetime+buildFactor*e.took, maxLifetime), func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if e.expiry == expiry { // a user may have come while this function waited for the lock

@@ -44,11 +44,11 @@ func TestCacheKeepsASlowBuildAndRunsNoSecond(t *testing.T) {
 		go get()
 		time.Sleep(idleLifetime + 1)
 		get() // a client's retry
-		time.Sleep(idleLifetime - 1)
+		time.Sleep(10 * time.Minute)
 		if get(); builds.Load() != 1 {
 			t.Errorf("%d builds, want 1", builds.Load())
 		}
-		time.Sleep(idleLifetime + 1)
+		time.Sleep(16 * time.Minute)
 		if get(); builds.Load() != 2 {
 			t.Errorf("%d builds after an idle time, want 2", builds.Load())
 		}
