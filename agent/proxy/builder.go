@@ -12,21 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// serviceProxyName is the label by which a Service asks for another proxy than the default one.
-const serviceProxyName = "service.kubernetes.io/service-proxy-name"
-
 var localhost = dualstack.Addrs{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
-
-// proxied reports whether a Service exists, has addresses of its own, and is for this proxy.
-func proxied(s *corev1.Service) bool {
-	if s == nil {
-		return false
-	}
-	_, elsewhere := s.Labels[serviceProxyName]
-	_, headless := s.Labels[corev1.IsHeadlessService]
-	return !elsewhere && !headless && s.Spec.Type != corev1.ServiceTypeExternalName &&
-		s.Spec.ClusterIP != "" && s.Spec.ClusterIP != corev1.ClusterIPNone
-}
 
 // builder fills in the routes of one Service.
 type builder struct {

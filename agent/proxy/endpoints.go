@@ -4,6 +4,8 @@ import (
 	"net/netip"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
 )
 
 // candidate is one endpoint of a Service's port, with the facts that decide whether it gets traffic.
@@ -47,7 +49,7 @@ func addrsOf(some []candidate) []netip.AddrPort {
 func (b *builder) candidates() map[portKey][]candidate {
 	out := map[portKey][]candidate{}
 	for _, slice := range b.service.Slices {
-		if slice.AddressType == discoveryv1.AddressTypeFQDN {
+		if slice.AddressType == discoveryv1.AddressTypeFQDN || serviceproxy.Ignores(slice) {
 			continue
 		}
 		for i := range slice.Endpoints {

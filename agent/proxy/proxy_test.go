@@ -359,10 +359,15 @@ func TestWhichEndpointsGetTraffic(t *testing.T) {
 		"a service":   {nil, []discoveryv1.Endpoint{at("10.43.0.1", nil)}, webAddr, ""},
 		"nonsense":    {nil, []discoveryv1.Endpoint{at("", nil), at("host.example", nil), {}}, webAddr, ""},
 		"labelled headless": {func(s *corev1.Service) { s.Labels = map[string]string{corev1.IsHeadlessService: ""} },
-			[]discoveryv1.Endpoint{ready(one)}, port, ""},
+			[]discoveryv1.Endpoint{ready(one)}, webAddr, one.addr.String()},
+		"slice labelled headless": {nil, []discoveryv1.Endpoint{ready(one)}, webAddr, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h.set(service(test.service), slice(test.endpoints...))
+			endpoints := slice(test.endpoints...)
+			if name == "slice labelled headless" {
+				endpoints.Labels[corev1.IsHeadlessService] = ""
+			}
+			h.set(service(test.service), endpoints)
 			from := client.NS
 			if test.addr == port {
 				from = outside

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -108,7 +109,7 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 			before = &service{stats: p.statsFor(e.Name)}
 		}
 		after := &service{Entry: e, stats: before.stats}
-		if proxied(e.Service) {
+		if e.Service != nil && serviceproxy.Serves(e.Service) {
 			(&builder{cfg: &p.cfg, topology: &p.topology, health: p.healthChecks, service: after, previous: before.routes}).build()
 			p.services[e.Name] = after
 		} else {

@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers/podutil"
@@ -39,6 +40,7 @@ func (v visit) service(s *corev1.Service) {
 		return
 	}
 	v.state("has the type %s", s.Spec.Type)
+	v.proxied(s)
 	if s.Spec.Type == corev1.ServiceTypeLoadBalancer {
 		v.loadBalancer(s)
 	}
@@ -55,6 +57,24 @@ func (v visit) service(s *corev1.Service) {
 	}
 	if len(s.Spec.Ports) == 0 {
 		v.endpoints(s, nil, false)
+	}
+}
+
+// proxied names the labels that hide the Service or its endpoints from the proxy.
+func (v visit) proxied(s *corev1.Service) {
+	switch {
+	case v.Survey, !serviceproxy.HasClusterIP(s): // the labels may be intended
+	case serviceproxy.Delegated(s):
+		v.warn("asks for the proxy "+s.Labels[serviceproxy.NameLabel]+", so Holt does not serve its addresses", "start that proxy, or remove the label",
+			v.kubectl("label")+" "+serviceproxy.NameLabel+"-")
+	case v.may(endpointSlices, s.Namespace, ""):
+		for o := range v.View.ByIndex(endpointSlices, kinds.ByService, s.Namespace+"/"+s.Name) {
+			if serviceproxy.Ignores(o.Value.(*discoveryv1.EndpointSlice)) {
+				slice := v.at(endpointSlices, s.Namespace, o.Name)
+				slice.warn("has the label "+corev1.IsHeadlessService+", so the proxy ignores it", "remove the label",
+					slice.kubectl("label")+" "+corev1.IsHeadlessService+"-")
+			}
+		}
 	}
 }
 

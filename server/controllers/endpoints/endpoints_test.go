@@ -46,7 +46,7 @@ func pod(c *ct.Cluster, name, ip string, ready bool) {
 
 func TestEndpointsOfPods(t *testing.T) {
 	c := ct.New(t)
-	c.Create(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web", Labels: map[string]string{"team": "a"}},
+	c.Create(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web", Labels: map[string]string{"team": "a", corev1.IsHeadlessService: ""}},
 		Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "web"}, Ports: []corev1.ServicePort{{Name: "http", Port: 80, TargetPort: intstr.FromInt32(8080)}}}})
 	loops := c.Loops(endpointslice.New(), endpoints.New(), endpointslicemirroring.New())
 	settle := func() *corev1.Endpoints {
@@ -54,7 +54,7 @@ func TestEndpointsOfPods(t *testing.T) {
 		e, _ := ct.Find[*corev1.Endpoints](c, "web")
 		return e
 	}
-	if e := settle(); e == nil || len(e.Subsets) > 0 || e.Labels["team"] != "a" {
+	if e := settle(); e == nil || len(e.Subsets) > 0 || e.Labels["team"] != "a" || metav1.HasLabel(e.ObjectMeta, corev1.IsHeadlessService) {
 		t.Errorf("without pods: %+v", e)
 	}
 	pod(c, "b", "10.0.0.2", true)

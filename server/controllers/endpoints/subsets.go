@@ -31,6 +31,7 @@ func desired(v fsm.View, s *corev1.Service) *corev1.Endpoints {
 		e.Labels = map[string]string{}
 	}
 	e.Labels[managedByLabel] = managedBy
+	delete(e.Labels, corev1.IsHeadlessService)
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
 		e.Labels[corev1.IsHeadlessService] = ""
 	}

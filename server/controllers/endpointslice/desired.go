@@ -223,6 +223,7 @@ func (g *group) newSlice(s *corev1.Service, n int) *discoveryv1.EndpointSlice {
 		l = map[string]string{}
 	}
 	l[discoveryv1.LabelServiceName], l[discoveryv1.LabelManagedBy] = s.Name, managedBy
+	delete(l, corev1.IsHeadlessService) // the proxy would ignore the slice
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
 		l[corev1.IsHeadlessService] = ""
 	}

@@ -153,6 +153,15 @@ func TestLabels(t *testing.T) {
 	}
 }
 
+// The proxy ignores a slice with this label.
+func TestHeadlessLabelIsNotCopied(t *testing.T) {
+	w := newWorld(t, func(s *corev1.Service) { s.Labels[corev1.IsHeadlessService] = "" })
+	w.pod("a", "10.0.0.1", 8080, true)
+	if s := w.settle()[0]; metav1.HasLabel(s.ObjectMeta, corev1.IsHeadlessService) {
+		t.Errorf("a Service with a cluster IP has a slice with the labels %v", s.Labels)
+	}
+}
+
 func TestPublishNotReadyAddresses(t *testing.T) {
 	w := newWorld(t, func(s *corev1.Service) { s.Spec.PublishNotReadyAddresses = true })
 	w.pod("a", "10.0.0.1", 8080, false)
