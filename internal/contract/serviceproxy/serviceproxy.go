@@ -1,4 +1,3 @@
-// Package serviceproxy has the labels that hide an object from the agents' proxy, as they hide it from kube-proxy.
 package serviceproxy
 
 import (
