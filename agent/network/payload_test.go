@@ -34,7 +34,7 @@ func TestLargePayloadsCrossTheOverlay(t *testing.T) {
 			}
 			p, err := proxy.Start(proxy.Config{
 				Node: a.cfg.Node, NodeIPs: a.cfg.NodeIPs, PodCIDRs: a.cfg.PodCIDRs, ClusterCIDRs: a.cfg.ClusterCIDRs,
-				ServiceRanges: a.net.ServiceRanges, Interceptor: a.net, Enter: a.Do,
+				ServiceRanges: a.net.ServiceRanges, Interceptor: a.net, Holder: a.net, Enter: a.Do,
 			}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 			testkit.Must(t, err)
 			defer p.Close()

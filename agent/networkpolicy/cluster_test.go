@@ -122,7 +122,7 @@ func (c *cluster) start(t *testing.T, n *node) {
 	var err error
 	n.proxy, err = proxy.Start(proxy.Config{Node: n.host.name, NodeIPs: n.host.addrs, PodCIDRs: subnets, ClusterCIDRs: pods,
 		ServiceRanges: n.net.ServiceRanges, Secrets: [][]byte{[]byte("secret")},
-		Interceptor: n.net, Enter: n.host.ns.Do, Loops: 1, MaxConns: 1 << 16,
+		Interceptor: n.net, Holder: n.net, Enter: n.host.ns.Do, Loops: 1, MaxConns: 1 << 16,
 		Nodes: func() []*corev1.Node { return []*corev1.Node{c.nodes[0].object, c.nodes[1].object} },
 		DNS:   dns.New(dns.Config{Domain: "cluster.local"}, quiet), DNSAddr: dnsAddr,
 		Permits: n.enforcer.Permits, Changed: n.enforcer.SetDestination}, quiet)

@@ -83,7 +83,7 @@ func newHost(t *testing.T, ns *nstest.NS, number int, change func(*proxy.Config)
 		t.Fatal(err)
 	}
 	t.Cleanup(h.net.Close)
-	h.cfg.Interceptor, h.cfg.ServiceRanges = h.net, h.net.ServiceRanges
+	h.cfg.Interceptor, h.cfg.Holder, h.cfg.ServiceRanges = h.net, h.net, h.net.ServiceRanges
 	h.restart(t, change)
 	return h
 }

@@ -43,7 +43,7 @@ func (h *handshakes) open(cfg *Config) error {
 		err = h.sockets.open(cfg)
 	}
 	if err == nil {
-		err = cfg.Interceptor.SetHoldGroup(holdGroup)
+		err = cfg.Holder.SetHoldGroup(holdGroup)
 	}
 	if err != nil {
 		h.close()

@@ -76,7 +76,7 @@ func (t *table) updateHolds(addrs []netip.AddrPort) error {
 			remove = append(remove, addr)
 		}
 	}
-	return t.cfg.Interceptor.Hold(add, remove)
+	return t.cfg.Holder.Hold(add, remove)
 }
 
 // followListening passes on what the loops have learned.
@@ -104,7 +104,7 @@ func (p *Proxy) stopHolding() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
 	if h := &p.table.holds; h.held != nil {
-		p.report(p.cfg.Interceptor.Hold(nil, slices.Collect(maps.Keys(h.held))))
+		p.report(p.cfg.Holder.Hold(nil, slices.Collect(maps.Keys(h.held))))
 		h.held = nil
 	}
 }

@@ -31,6 +31,10 @@ type Interceptor interface {
 	Intercept(protocol uint8, add, remove []netip.AddrPort) error
 	Expose(protocol uint8, set map[netip.AddrPort][]netip.Prefix, remove []netip.AddrPort) error
 	Reserve(add, remove []netip.Addr) error
+}
+
+// Holder makes the kernel hold back the SYN-ACKs of destinations. *network.Network implements and documents it.
+type Holder interface {
 	SetHoldGroup(group uint16) error
 	Hold(add, remove []netip.AddrPort) error
 }
@@ -57,8 +61,9 @@ type Config struct {
 	Nodes func() []*corev1.Node
 	// Secrets are known to the cluster's machines only. Without any the proxy has no tunnels. See SetSecrets.
 	Secrets [][]byte
-	// Interceptor is required.
+	// Interceptor and Holder are required.
 	Interceptor Interceptor
+	Holder      Holder
 	// Translate gets all SCTP routes at the first Update, and after each change of one. It may be nil.
 	Translate func([]sctp.Route) error
 	// DNS gets the traffic to DNSAddr, even if a Service has that address. Both may be zero.

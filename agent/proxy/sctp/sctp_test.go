@@ -113,7 +113,7 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 
 	table, id := sctp.New(sctp.Config{PodCIDRs: pods, Transact: n.Transact}), byte(0)
 	p, err := proxy.Start(proxy.Config{Node: "n", NodeIPs: dualstack.Addrs{node.ip}, PodCIDRs: pods, ClusterCIDRs: pods,
-		Interceptor: n, ServiceRanges: n.ServiceRanges, Translate: table.Set, Enter: nodeNS.Do}, slog.New(slog.NewTextHandler(t.Output(), nil)))
+		Interceptor: n, Holder: n, ServiceRanges: n.ServiceRanges, Translate: table.Set, Enter: nodeNS.Do}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	testkit.Must(t, err)
 	defer p.Close()
 	expect := func(what string, from host, to netip.AddrPort, backend, seenAs host) {
