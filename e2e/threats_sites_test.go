@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/testkit"
@@ -55,16 +56,18 @@ func (c *threatCluster) takeAHost(t *testing.T) {
 	}
 
 	create(tenant, "older", spec(exact, "older.tenant.test"))
-	create(owner, "shop", spec("Prefix", taken))
+	time.Sleep(time.Second) // within one second the names would decide, for the owner
+	create(owner, "shop", spec("Prefix", taken, "*.shops.test"))
 	visitor.await(t, "GET http://"+taken+"/", http.StatusOK, "pod=owner")
 	onlyGets("older.tenant.test")
 
 	create(tenant, "later", spec(exact, taken, "later.tenant.test"))
 	onlyGets("later.tenant.test")
 
-	for _, host := range []string{taken, "*.owner.test"} {
-		_, _, err := tenant.try(t.Context(), "PATCH "+ingresses(tenant)+"/older {"+spec(exact, host)+"}") // refused or without effect
-		testkit.Must(t, err)
+	for _, host := range []string{taken, "*.owner.test", "one.shops.test"} {
+		for _, metadata := range []string{"", `"metadata": {"annotations": {"holt.dev/share-hosts": "*"}}, `} {
+			tenant.want(t, "PATCH "+ingresses(tenant)+"/older {"+metadata+spec(exact, host)+"}", http.StatusForbidden, "from the Ingress owner/shop")
+		}
 		free := strings.Trim(host, "*.") + ".tenant.test"
 		tenant.may(t, "PATCH "+ingresses(tenant)+"/later {"+spec(exact, host, free)+"}")
 		onlyGets(free)

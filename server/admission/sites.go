@@ -2,7 +2,6 @@ package admission
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -64,13 +63,7 @@ func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
 	if !ingress.Contests(in, all) {
 		return nil
 	}
-	before := ingress.ClaimsOf(all)
+	before := ingress.Wishes(all)
 	others := slices.DeleteFunc(all, func(o *networkingv1.Ingress) bool { return o.Namespace == in.Namespace && o.Name == in.Name })
-	after := ingress.ClaimsOf(append(others, in))
-	for host, holder := range before {
-		if c := after.Conflict(holder.Namespace, host); c != nil && c.Namespace == in.Namespace && c.Name == in.Name {
-			return fmt.Errorf("it would take the host %s from the %s: choose another host", host, holder)
-		}
-	}
-	return nil
+	return ingress.CheckTakeover(in.Namespace, before, ingress.Wishes(append(others, in)))
 }

@@ -49,10 +49,7 @@ func settle(all []*Claim, others []Claim) Claims {
 	for _, other := range others {
 		all = append(all, &other)
 	}
-	slices.SortFunc(all, func(a, b *Claim) int {
-		return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), strings.Compare(a.Namespace, b.Namespace),
-			strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind), strings.Compare(a.Host, b.Host))
-	})
+	slices.SortFunc(all, compareClaims)
 	c, wildcards := make(Claims, len(all)), false
 	for _, claim := range all {
 		if c[claim.Host] == nil && (!wildcards || c.Conflict(claim.Namespace, claim.Host) == nil) {
@@ -62,13 +59,10 @@ func settle(all []*Claim, others []Claim) Claims {
 	return c
 }
 
-// Contests reports whether an Ingress claims a host that an Ingress of another namespace claims too.
-func Contests(in *networkingv1.Ingress, all []*networkingv1.Ingress) bool {
-	own := ClaimsOf([]*networkingv1.Ingress{in})
-	return slices.ContainsFunc(all, func(other *networkingv1.Ingress) bool {
-		return other.Namespace != in.Namespace &&
-			slices.ContainsFunc(Hosts(other), func(host string) bool { return own[host] != nil || own[wildcardOf(host)] != nil })
-	})
+// compareClaims puts the oldest first. Names decide within one second.
+func compareClaims(a, b *Claim) int {
+	return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), strings.Compare(a.Namespace, b.Namespace),
+		strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind), strings.Compare(a.Host, b.Host))
 }
 
 // Conflict returns the claim that keeps the namespace from using the host, or nil.

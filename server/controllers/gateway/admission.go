@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -36,19 +35,15 @@ func Admission(c Config) admission.Step {
 			return nil
 		}
 		before.Ingresses = sitefeed.Ingresses(a.View)
-		next := claimsOf(after)
-		for host, holder := range claimsOf(before) {
-			// A holder may give its host up, and then a younger claim follows.
-			if rival := next.Conflict(holder.Namespace, host); rival != nil && holder.Namespace != a.Namespace && !rival.Since.After(holder.Since) {
-				return apierrors.NewForbidden(a.Kind.GroupResource(), a.Name, fmt.Errorf("it would take the host %s from the %s: choose another host", host, holder))
-			}
+		if err := ingress.CheckTakeover(a.Namespace, wishesOf(before), wishesOf(after)); err != nil {
+			return apierrors.NewForbidden(a.Kind.GroupResource(), a.Name, err)
 		}
 		return nil
 	}
 }
 
-func claimsOf(in gateway.Input) ingress.Claims {
-	return ingress.ClaimsOf(in.Ingresses, gateway.Translate(in).Claims...)
+func wishesOf(in gateway.Input) []ingress.Claim {
+	return append(ingress.Wishes(in.Ingresses), gateway.Translate(in).Claims...)
 }
 
 // updated returns the input after the write, with the Ingresses. It reports false if the write cannot change a claim.
