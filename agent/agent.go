@@ -23,6 +23,9 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer unlock()
+	if err := cfg.openPaths(); err != nil {
+		return err
+	}
 	if err := kernel.SaveForwarding(cfg.RunDir); err != nil {
 		cfg.Log.Warn("holt reset will leave IP forwarding on", "error", err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/shutdown"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
@@ -32,6 +33,8 @@ type Config struct {
 	Name string
 	// DataDir holds images, the pods' state and the node's certificate. RunDir holds the files that a reboot may remove.
 	DataDir, RunDir string
+	// KubeletDir holds the pods' volumes and the drivers' sockets, and LogDir the pods' logs. Empty means a folder below DataDir.
+	KubeletDir, LogDir string
 	// NodeIP is the address at which other nodes reach this one.
 	NodeIP netip.Addr
 	// SecondaryNodeIP is the address of the other IP family in a dual-stack cluster; by default one of NodeIP's link.
@@ -86,6 +89,8 @@ type Config struct {
 	Ready func()
 	// Upgrades lets holt upgrade replace the binary of the process. It may be nil.
 	Upgrades *upgrade.Process
+
+	paths nodepaths.Paths // set by Run
 }
 
 // Defaults of Config.

@@ -97,7 +97,7 @@ func podsConfig(cfg *Config, self member) (pods.Config, error) {
 	return pods.Config{
 		Sysctls: sysctls, PodPids: cfg.PodMaxPids, Runtimes: cfg.Runtimes, NoSeccomp: noSeccomp,
 		NodeIPs: self.ips, RunDir: cfg.RunDir, DataDir: cfg.DataDir, LogDir: cfg.data("logs"), CgroupRoot: cfg.CgroupRoot,
-		ShimBinary: shim, ClusterDomain: granted.Domain, Capacity: capacity, Allocatable: allocatable,
+		Paths: cfg.paths, ShimBinary: shim, ClusterDomain: granted.Domain, Capacity: capacity, Allocatable: allocatable,
 		Resolv: podResolv(cfg.ResolvConf, granted.Domain, granted.DNS),
 		// The limit lies above allocatable by the hard eviction threshold, so pods are evicted before the kernel kills one.
 		MemoryLimit: capacity.Memory().Value() - reserved.Memory().Value(),

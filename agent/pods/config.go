@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/dualstack"
@@ -92,6 +93,8 @@ type Config struct {
 	NodeIPs dualstack.Addrs
 	// RunDir may be emptied by a restart of the machine; DataDir and LogDir may not.
 	RunDir, DataDir, LogDir string
+	// Paths are the folders that drivers and log collectors know. Empty folders mean folders below DataDir.
+	Paths nodepaths.Paths
 	// CgroupRoot is the group below which each pod has its own: absolute, clean, not the root.
 	CgroupRoot string
 	// OwnsCgroupParent gives the parent of CgroupRoot the weights of all pods too. A weight counts only among siblings, so
@@ -160,6 +163,7 @@ func (c Config) withDefaults() Config {
 	or(&t.KillWait, 15*time.Second)
 	or(&t.Call, 10*time.Second)
 	or(&t.Sweep, time.Minute)
+	c.Paths = c.Paths.OrBelow(c.DataDir)
 	if c.Allocatable == nil {
 		c.Allocatable = c.Capacity
 	}

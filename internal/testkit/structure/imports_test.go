@@ -190,7 +190,7 @@ var importRules = []rule{
 		name: "the agent's parts are strangers",
 		why: "parts that know each other's insides cannot be replaced or tested alone. Declare the interface that you consume " +
 			"and let agent.go wire it; where a type has to be shared, add the pair to agentSiblings with the reason.",
-		check: strangers("agent", agentSiblings),
+		check: strangers("agent", agentSiblings, "agent/nodepaths"), // every part may know the node's folders
 		sample: map[string]string{
 			"agent/agent.go":             importing("HOLT/agent/dns", "HOLT/agent/pods"),
 			"agent/pods/pods.go":         importing("HOLT/agent/shim", "HOLT/agent/pods/phase", "HOLT/agent/proxy"),
@@ -274,8 +274,8 @@ var controllerSiblings = map[string][]string{
 	"server/controllers/horizontalpodautoscaler": {"server/controllers/podutil"},
 }
 
-// strangers makes the check that the folders right below parent import each other only as allowed says.
-func strangers(parent string, allowed map[string][]string) func(*tree) []string {
+// strangers makes the check that the folders right below parent import each other only as allowed says. All may import the common ones.
+func strangers(parent string, allowed map[string][]string, common ...string) func(*tree) []string {
 	part := func(dir string) (string, bool) {
 		rest, ok := strings.CutPrefix(dir, parent+"/")
 		first, _, _ := strings.Cut(rest, "/")
@@ -291,7 +291,7 @@ func strangers(parent string, allowed map[string][]string) func(*tree) []string 
 			for _, spec := range f.ast.Imports {
 				dir, isLocal := local(importPath(spec))
 				other, isPart := part(dir)
-				if isLocal && isPart && other != own && !slices.Contains(allowed[own], other) {
+				if isLocal && isPart && other != own && !slices.Contains(allowed[own], other) && !slices.Contains(common, other) {
 					out = append(out, fmt.Sprintf("%s: %s imports %s", tr.at(spec.Pos()), own, other))
 				}
 			}
