@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# image.sh RELEASE FOLDER makes a disk, a kernel, an initrd and an ssh key from the Debian mirror that apt uses.
+# image.sh RELEASE FOLDER PACKAGE,... makes a disk, a kernel, an initrd and an ssh key from the Debian mirror that apt uses.
 set -euo pipefail
-release=$1 out=$2
+release=$1 out=$2 packages=$3
 root=$out/root
 echo "making a disk with Debian $release in $out; this takes some minutes, once"
 rm -rf --one-file-system "$out"
 mkdir -p "$out"
-"$(dirname "$0")/debian.sh" "$release" "$root" nftables,rpm
+"$(dirname "$0")/debian.sh" "$release" "$root" "$packages"
 
 ssh-keygen -q -t ed25519 -N '' -C '' -f "$out/key"
 install -D -m 0600 "$out/key.pub" "$root/root/.ssh/authorized_keys"

@@ -5,23 +5,26 @@
 #   run.sh 3 [STEP...]   three machines that are server and agent both: the steps of three.sh
 #   run.sh install [STEP...]   one machine, and the packages of make dist: the steps of install.sh
 #   run.sh upgrade [STEP...]   three machines with the last release: the steps of upgrade.sh
+#   run.sh drivers [STEP...]   two machines with an NFS server and a log collector: the steps of drivers.sh
 #   run.sh quickstart   one machine, and the commands of docs/start/quickstart.md
 #
 # The machines live in network and PID namespaces of this script. They reach nothing else, and end when it ends.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 cd "$here/../.."
+packages=nftables,rpm
 case ${1:-} in
 1) scenario=one ;;
 3) scenario=three ;;
 install | upgrade | quickstart) scenario=$1 ;;
+drivers) scenario=drivers packages=nfs-kernel-server,rsyslog ;;
 *) echo 'make vm: MACHINES is 1 or 3' >&2; exit 2 ;;
 esac
 release=${DEBIAN:-trixie}
-image=${XDG_CACHE_HOME:-$HOME/.cache}/holt/vm-$release-$(cat "$here"/{debian,image}.sh | sha256sum | cut -c-8)
+image=${XDG_CACHE_HOME:-$HOME/.cache}/holt/vm-$release-$(cat "$here"/{debian,image}.sh - <<<"$packages" | sha256sum | cut -c-8)
 
 if [ $$ != 1 ]; then
-	[ -s "$image/disk" ] || "$here/image.sh" "$release" "$image"
+	[ -s "$image/disk" ] || "$here/image.sh" "$release" "$image" "$packages"
 	exec setpriv --pdeathsig KILL unshare --net --pid --mount-proc --kill-child "$here/run.sh" "$@"
 fi
 shift
