@@ -206,8 +206,8 @@ func TestGRPC(t *testing.T) {
 		"up":      "",
 		"down":    `service unhealthy (responded with "NOT_SERVING")`,
 		"zero":    `service unhealthy (responded with "UNKNOWN")`,
-		"broken":  "error: health rpc probe failed: rpc error: code = 13 desc = the answer is not a health status",
-		"unknown": "error: health rpc probe failed: rpc error: code = 5 desc = it is so",
+		"broken":  "error: health rpc probe failed: rpc error: code = Internal desc = the message is cut off",
+		"unknown": "error: health rpc probe failed: rpc error: code = NotFound desc = it is so",
 		"other":   "error: this server does not implement the grpc health protocol (grpc.health.v1.Health): it is so",
 	} {
 		got := look(port, service, nil)

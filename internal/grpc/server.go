@@ -1,0 +1,72 @@
+package grpc
+
+import (
+	"context"
+	"io"
+	"log"
+	"net"
+	"net/http"
+)
+
+// Methods are the handlers of a server, by /package.Service/Method.
+type Methods map[string]Handler
+
+// Handler serves one call. Unary and Streaming make it.
+type Handler func(ctx context.Context, request io.Reader, send func(answer any) error) error
+
+// Unary makes the handler of a method with one answer.
+func Unary[Request, Answer any](serve func(context.Context, *Request) (Answer, error)) Handler {
+	return Streaming(func(ctx context.Context, request *Request, send func(Answer) error) error {
+		answer, err := serve(ctx, request)
+		if err != nil {
+			return err
+		}
+		return send(answer)
+	})
+}
+
+// Streaming makes the handler of a method with a stream of answers.
+func Streaming[Request, Answer any](serve func(ctx context.Context, request *Request, send func(Answer) error) error) Handler {
+	return func(ctx context.Context, body io.Reader, send func(any) error) error {
+		var request Request
+		if err := readFrame(body, maxMessage, &request); err == io.EOF {
+			return Errorf(Internal, "the client sent no request")
+		} else if err != nil {
+			return err
+		}
+		return serve(ctx, &request, func(answer Answer) error { return send(answer) })
+	}
+}
+
+// Serve answers calls until ctx ends, and then closes the listener and all connections. The handlers' contexts end with ctx.
+func Serve(ctx context.Context, listener net.Listener, methods Methods) error {
+	server := &http.Server{Handler: methods, Protocols: cleartextHTTP2(), ErrorLog: log.New(io.Discard, "", 0),
+		BaseContext: func(net.Listener) context.Context { return ctx }}
+	defer server.Close()
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	if err := server.Serve(listener); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+func (m Methods) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", contentType)
+	flush := http.NewResponseController(w).Flush
+	_ = flush() // the status then goes into trailers; a failure shows at the next write
+	handle, ok := m[r.URL.Path]
+	if !ok {
+		writeStatus(w, Errorf(Unimplemented, "unknown method %s", r.URL.Path))
+		return
+	}
+	writeStatus(w, handle(r.Context(), r.Body, func(answer any) error {
+		data, err := frame(answer)
+		if err != nil {
+			return err
+		}
+		if _, err := w.Write(data); err != nil {
+			return err
+		}
+		return flush()
+	}))
+}
