@@ -3,13 +3,13 @@ package static
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/linux/inotify"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -27,12 +27,13 @@ const (
 func (p *Pods) Run(ctx context.Context, changes <-chan struct{}, owner func() types.UID) error {
 	var group sync.WaitGroup
 	defer group.Wait()
-	files, err := watch(ctx, p.dir, &group)
+	files, err := inotify.Watch(p.dir, inotify.Entries|unix.IN_CLOSE_WRITE)
 	if err != nil {
-		return err
+		return fmt.Errorf("static pods: %w", err)
 	}
+	defer files.Close()
 	group.Go(func() { p.followSet(ctx, changes, owner) }) // a slow server must not delay the folder
-	p.followFolder(ctx, files)
+	p.followFolder(ctx, files.Changes)
 	return nil
 }
 
@@ -69,34 +70,4 @@ func (p *Pods) followSet(ctx context.Context, changes <-chan struct{}, owner fun
 			}
 		}
 	}
-}
-
-// watch yields when something in the folder changes, until ctx ends.
-func watch(ctx context.Context, dir string, group *sync.WaitGroup) (<-chan struct{}, error) {
-	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
-	if err != nil {
-		return nil, fmt.Errorf("static pods: inotify: %w", err)
-	}
-	const mask = unix.IN_CLOSE_WRITE | unix.IN_MOVED_TO | unix.IN_MOVED_FROM | unix.IN_DELETE | unix.IN_CREATE
-	if _, err := unix.InotifyAddWatch(fd, dir, mask); err != nil {
-		unix.Close(fd)
-		return nil, fmt.Errorf("static pods: watch %s: %w", dir, err)
-	}
-	f := os.NewFile(uintptr(fd), dir)
-	out := make(chan struct{}, 1)
-	stop := context.AfterFunc(ctx, func() { f.Close() })
-	group.Go(func() { // ends when ctx does, which closes the file
-		defer stop()
-		buf := make([]byte, 4096)
-		for {
-			if _, err := f.Read(buf); err != nil {
-				return
-			}
-			select {
-			case out <- struct{}{}:
-			default:
-			}
-		}
-	})
-	return out, nil
 }

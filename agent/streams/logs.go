@@ -4,11 +4,16 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
 	"net/http"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/inotify"
 )
 
 // logHandler serves the logs of containers.
@@ -62,12 +67,12 @@ func (h *logHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *logHandler) serve(ctx context.Context, files *logFiles, out *printer, done <-chan struct{}) error {
 	var changes <-chan struct{}
 	if out.o.follow {
-		w, err := watchDir(files.dir)
+		w, err := inotify.Watch(fmt.Sprintf("/proc/self/fd/%d", files.dir.Fd()), inotify.Entries|unix.IN_MODIFY)
 		if err != nil {
-			return err
+			return fmt.Errorf("follow: %w", err)
 		}
-		defer w.close()
-		changes = w.changes
+		defer w.Close()
+		changes = w.Changes
 	}
 	if out.o.tail >= 0 {
 		if err := files.skipToTail(ctx, out); err != nil {

@@ -1,0 +1,96 @@
+package plugins
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+// Plugin is what a plug-in tells about itself (PluginInfo of k8s.io/kubelet/pkg/apis/pluginregistration/v1).
+type Plugin struct {
+	Type string `proto:"1"`
+	Name string `proto:"2"`
+	// Endpoint is the socket of the plug-in's service. A Handler gets its real path on this machine.
+	Endpoint string   `proto:"3"`
+	Versions []string `proto:"4"`
+}
+
+// Handler takes the plug-ins of one type. Calls for different sockets run concurrently, also for the same name.
+type Handler interface {
+	// Register checks a plug-in and starts to use it. The plug-in is told the error. ctx ends when the socket is removed,
+	// or when the agent stops.
+	Register(ctx context.Context, p Plugin) error
+	// Deregister follows each successful Register, unless the agent stops first. ctx ends when the agent stops.
+	Deregister(ctx context.Context, p Plugin)
+}
+
+type registrationStatus struct {
+	Registered bool   `proto:"1"`
+	Error      string `proto:"2"`
+}
+
+const (
+	service     = "/pluginregistration.Registration/"
+	callTimeout = 10 * time.Second
+	// A socket appears just before its plug-in listens, so the first retry comes soon.
+	firstRetry, lastRetry = 20 * time.Millisecond, 30 * time.Second
+)
+
+// follow registers the plug-in of a socket, and deregisters it when present has ended.
+func (w Watcher) follow(ctx, present context.Context, socket string) {
+	told := ""
+	for pause := firstRetry; present.Err() == nil; pause = min(2*pause, lastRetry) {
+		p, err := w.register(ctx, present, socket)
+		if err == nil {
+			w.Log.Info("a plug-in is registered", "type", p.Type, "name", p.Name)
+			if <-present.Done(); ctx.Err() == nil {
+				w.Log.Info("a plug-in has removed its socket", "type", p.Type, "name", p.Name)
+				w.Handlers[p.Type].Deregister(ctx, p)
+			}
+			return
+		}
+		if pause > time.Second && err.Error() != told && present.Err() == nil {
+			told = err.Error()
+			w.Log.Warn("a plug-in cannot be registered; see the logs of its pod", "socket", socket, "error", err)
+		}
+		sleep.For(present, pause)
+	}
+}
+
+func (w Watcher) register(ctx, present context.Context, socket string) (p Plugin, err error) {
+	client := grpc.Dial(socket)
+	defer client.Close()
+	call := func(method string, request, answer any) error {
+		ctx, cancel := context.WithTimeout(present, callTimeout)
+		defer cancel()
+		if err := client.Call(ctx, service+method, request, answer); err != nil {
+			return fmt.Errorf("%s: %w", method, err)
+		}
+		return nil
+	}
+	if err := call("GetInfo", grpc.Empty{}, &p); err != nil {
+		return p, err
+	}
+	if p.Endpoint != "" {
+		p.Endpoint = w.OnMachine(p.Endpoint)
+	}
+	p.Endpoint = cmp.Or(p.Endpoint, socket)
+	handler, ok := w.Handlers[p.Type]
+	if !ok {
+		err = fmt.Errorf("the agent knows no plug-ins of the type %q", p.Type)
+	} else {
+		err = handler.Register(present, p)
+	}
+	if err != nil {
+		return p, errors.Join(err, call("NotifyRegistrationStatus", registrationStatus{Error: err.Error()}, new(grpc.Empty)))
+	}
+	if err = call("NotifyRegistrationStatus", registrationStatus{Registered: true}, new(grpc.Empty)); err != nil && ctx.Err() == nil {
+		handler.Deregister(ctx, p)
+	}
+	return p, err
+}
