@@ -145,10 +145,11 @@ func (c Container) Validate() error {
 		return fmt.Errorf("container %s: no command", c.ID)
 	case !filepath.IsAbs(c.Spec.Process.Cwd):
 		return fmt.Errorf("container %s: working directory %q is not absolute", c.ID, c.Spec.Process.Cwd)
-	case c.Spec.Hooks != nil:
-		return fmt.Errorf("container %s: hooks are not run", c.ID)
 	case !filepath.IsAbs(c.LogPath):
 		return fmt.Errorf("container %s: log path %q is not absolute", c.ID, c.LogPath)
+	}
+	if err := validateHooks(c.Spec.Hooks); err != nil {
+		return fmt.Errorf("container %s: %w", c.ID, err)
 	}
 	return nil
 }

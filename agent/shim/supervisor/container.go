@@ -91,8 +91,10 @@ func (s *Supervisor) forkContainer(c *container, spec protocol.Container) error 
 		if c.engine, err = newEngine(s, spec.ID, config); err != nil {
 			return err
 		}
-		c.process, err = c.engine.Start(first)
-		return err
+		return boundCreation(c, config.Hooks, func() (err error) {
+			c.process, err = c.engine.Start(first)
+			return err
+		})
 	})
 	if err != nil {
 		return err

@@ -47,11 +47,19 @@ func newEngine(s *Supervisor, id string, spec *specs.Spec) (engine, error) {
 	if err != nil {
 		return nil, err
 	}
+	hooks, err := takeHooks(s, id, spec, config)
+	if err != nil {
+		return nil, err
+	}
 	c, err := libcontainer.Create(filepath.Join(s.dir, protocol.RuntimeIn), id, config)
 	if err != nil {
 		return nil, err
 	}
-	return native{c, &sync.RWMutex{}}, nil
+	library := native{c, &sync.RWMutex{}}
+	if hooks != nil {
+		return hooked{library, hooks}, nil
+	}
+	return library, nil
 }
 
 // native is the library.

@@ -35,6 +35,9 @@ type external struct {
 	started     int           // processes so far; belongs to the forking thread
 }
 
+// bundleConfig is the file of a bundle that has the container's spec.
+const bundleConfig = "config.json"
+
 // leastVersion is that of the runtime specification which has all that pods need: older programs refuse newer ones.
 const leastVersion = "1.0.2"
 
@@ -48,7 +51,7 @@ func newExternal(s *Supervisor, id string, spec *specs.Spec) (*external, error) 
 	}
 	config := *spec
 	config.Version = leastVersion
-	return e, writeJSON(filepath.Join(e.dir, "config.json"), config)
+	return e, writeJSON(filepath.Join(e.dir, bundleConfig), config)
 }
 
 func writeJSON(path string, value any) error {
@@ -135,7 +138,7 @@ const errorLog = "log.json"
 
 func (e *external) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(e.program, append([]string{"--root", e.state, "--log", filepath.Join(e.dir, errorLog), "--log-format", "json"}, args...)...)
-	cmd.Dir, cmd.Env = e.dir, []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+	cmd.Dir, cmd.Env = e.dir, []string{systemPath}
 	return cmd
 }
 

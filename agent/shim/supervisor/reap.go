@@ -24,7 +24,7 @@ type reaper struct {
 	wake chan os.Signal // holds one wake-up
 	// forking is held shared from the fork of a process until the process is excluded.
 	forking sync.RWMutex
-	// commands is held shared while an external runtime runs, because os/exec waits for that process.
+	// commands is held shared while an external runtime or a hook runs, because os/exec waits for that process.
 	commands sync.RWMutex
 	// excluded has the IDs of the processes that other goroutines wait for.
 	excluded sync.Map

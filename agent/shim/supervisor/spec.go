@@ -35,7 +35,7 @@ func (s *Supervisor) config(c protocol.Container) (*specs.Spec, error) {
 		spec.Root = &specs.Root{Path: filepath.Join(rootsIn, c.ID), Readonly: spec.Root.Readonly}
 	}
 	linux.Namespaces = own
-	spec.Linux = &linux
+	spec.Linux, spec.Hooks = &linux, withTimeouts(spec.Hooks)
 	spec.Hostname, spec.Domainname = "", "" // the pod's, not the container's
 	process := *spec.Process
 	if process.OOMScoreAdj == nil { // not the shim's own
