@@ -27,7 +27,8 @@ type Container struct {
 	// Shm is the folder of /dev/shm that the pod shares; empty for one of the container's own.
 	Shm string
 	// Mounts come after the usual ones: the pod's files and volumes.
-	Mounts []specs.Mount
+	Mounts  []specs.Mount
+	Devices Devices
 	// Capacity is the node's, for the OOM score.
 	Capacity corev1.ResourceList
 	// OOMFloor is the least OOM score that this node's agent may give.
@@ -45,6 +46,7 @@ type Container struct {
 
 // Spec makes the runtime configuration.
 func Spec(c Container) (*specs.Spec, error) {
+	c.Env, c.Mounts = c.Devices.under(c.Env), c.Devices.among(c.Mounts)
 	args, err := command(c)
 	if err != nil {
 		return nil, err
@@ -88,7 +90,7 @@ func Spec(c Container) (*specs.Spec, error) {
 	} else if sc != nil && sc.ProcMount != nil && *sc.ProcMount == corev1.UnmaskedProcMount {
 		out.Linux.MaskedPaths, out.Linux.ReadonlyPaths = nil, nil
 	}
-	return out, nil
+	return out, c.Devices.addTo(out)
 }
 
 // command follows Kubernetes' table: command replaces the image's entrypoint and with it the image's arguments;

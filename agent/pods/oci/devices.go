@@ -1,0 +1,123 @@
+package oci
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"tags.cncf.io/container-device-interface/pkg/cdi"
+)
+
+// Devices is what device plug-ins and DRA drivers add to one container.
+type Devices struct {
+	// Env lies over the image's variables, and under the pod's.
+	Env         map[string]string
+	Annotations map[string]string
+	Mounts      []specs.Mount
+	Nodes       []DeviceNode
+	// CDI has the qualified names of CDI devices, and CDIDirs the folders of their specs. A later folder wins.
+	CDI, CDIDirs []string
+}
+
+// DeviceNode holds the arguments of AddDevice.
+type DeviceNode struct{ HostPath, Path, Permissions string }
+
+// AddDevice shows the node's device at hostPath to the container at path, and allows it in the container's cgroup. permissions
+// has letters of rwm; empty means all. hostPath may be a link to a device, or a folder of devices.
+func AddDevice(spec *specs.Spec, hostPath, path, permissions string) error {
+	if strings.Trim(permissions, "rwm") != "" {
+		return fmt.Errorf("device %s: permissions %q: want letters of rwm", hostPath, permissions)
+	}
+	root, err := filepath.EvalSymlinks(hostPath)
+	if err != nil {
+		return fmt.Errorf("device %s: %w", hostPath, err)
+	}
+	found := false
+	err = filepath.WalkDir(root, func(file string, _ fs.DirEntry, err error) error {
+		d, ok := deviceAt(file)
+		if !ok {
+			return err
+		}
+		d.Path, found = filepath.Join("/", path, strings.TrimPrefix(file, root)), true
+		linux := spec.Linux
+		linux.Devices = append(slices.DeleteFunc(linux.Devices, func(o specs.LinuxDevice) bool { return o.Path == d.Path }), d)
+		linux.Resources.Devices = append(linux.Resources.Devices,
+			specs.LinuxDeviceCgroup{Allow: true, Type: d.Type, Major: &d.Major, Minor: &d.Minor, Access: cmp.Or(permissions, "rwm")})
+		return nil
+	})
+	if err == nil && !found {
+		return fmt.Errorf("%s is neither a device nor a folder of devices", hostPath)
+	}
+	return err
+}
+
+// under returns the pod's variables over those of the devices.
+func (d Devices) under(own *Variables) *Variables {
+	if len(d.Env) == 0 {
+		return own
+	}
+	all := &Variables{}
+	for _, name := range slices.Sorted(maps.Keys(d.Env)) {
+		all.set(name, d.Env[name])
+	}
+	for _, name := range own.order {
+		all.set(name, own.values[name])
+	}
+	return all
+}
+
+// among returns the pod's mounts with those of the devices. A folder comes before the mounts inside it, and at the same path the
+// pod's mount is on top.
+func (d Devices) among(own []specs.Mount) []specs.Mount {
+	if len(d.Mounts) == 0 {
+		return own
+	}
+	depth := func(m specs.Mount) int { return strings.Count(filepath.Clean(m.Destination), "/") }
+	all := slices.Concat(d.Mounts, own)
+	slices.SortStableFunc(all, func(a, b specs.Mount) int { return depth(a) - depth(b) })
+	return all
+}
+
+// addTo adds the device nodes, the annotations and the CDI devices. Annotations may name CDI devices too.
+func (d Devices) addTo(spec *specs.Spec) error {
+	for _, n := range d.Nodes {
+		if err := AddDevice(spec, n.HostPath, n.Path, n.Permissions); err != nil {
+			return err
+		}
+	}
+	spec.Annotations = d.Annotations
+	_, annotated, err := cdi.ParseAnnotations(d.Annotations)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, name := range slices.Concat(d.CDI, annotated) {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return injectCDI(spec, names, d.CDIDirs)
+}
+
+// injectCDI reads the CDI specs anew, because a driver writes a spec just before the container needs it. A broken spec matters
+// only if a device is missing.
+func injectCDI(spec *specs.Spec, names, dirs []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	cache, err := cdi.NewCache(cdi.WithSpecDirs(dirs...), cdi.WithAutoRefresh(false))
+	if err != nil {
+		return err
+	}
+	missing, err := cache.InjectDevices(spec, names...)
+	if len(missing) > 0 {
+		return errors.Join(fmt.Errorf("%w: no valid spec in %s has them", err, strings.Join(dirs, " or ")), cache.Refresh())
+	}
+	return err
+}
