@@ -17,14 +17,14 @@ import (
 // nodeLabels are the labels below Kubernetes' own domains that a node may give itself; prefixes end with a slash.
 var nodeLabels = []string{
 	corev1.LabelHostname, corev1.LabelOSStable, corev1.LabelArchStable, corev1.LabelInstanceTypeStable,
-	corev1.LabelTopologyRegion, corev1.LabelTopologyZone,
+	corev1.LabelTopologyRegion, corev1.LabelTopologyZone, corev1.LabelFailureDomainBetaRegion, corev1.LabelFailureDomainBetaZone,
 	"kubelet.kubernetes.io/", "node.kubernetes.io/",
 }
 
 // NodeRestriction returns the step that holds an agent to what is its own, whatever the authorizer could not see in the
 // URL: its own Node, without taints or scheduling of its own choice, the status of pods that are bound to it, and its own
-// Lease. Nothing that an agent writes may have an owner (CVE-2025-5187: a node that is deleted through its owner comes
-// back with labels of its choice). It is Kubernetes' admission plugin of that name.
+// Lease, CSINode and ResourceSlices. Only its own Node may be an owner, and never of a Node (CVE-2025-5187: a node that is
+// deleted through its owner comes back with labels of its choice). It is Kubernetes' admission plugin of that name.
 func NodeRestriction() Step {
 	return func(_ context.Context, a *Attributes) error {
 		node, ok := a.User.NodeName()
@@ -40,13 +40,19 @@ func NodeRestriction() Step {
 
 // restricted says why the node may not do it; empty if it may.
 func restricted(node string, a *Attributes) string {
-	if a.Kind.GroupResource().String() == "pods" && a.Operation == Create && a.Subresource == "" {
-		return restrictedMirror(node, a) // which has an owner
+	resource := a.Kind.GroupResource().String()
+	switch { // these may have an owner
+	case resource == "pods" && a.Operation == Create && a.Subresource == "":
+		return restrictedMirror(node, a)
+	case resource == "csinodes.storage.k8s.io":
+		return restrictedInventory(node, name(a), a)
+	case resource == "resourceslices.resource.k8s.io":
+		return restrictedInventory(node, nodeOfSlice(a), a)
 	}
 	if a.Object != nil && !equality.Semantic.DeepEqual(a.Object.GetOwnerReferences(), owners(a.Old)) {
 		return "may not set owner references"
 	}
-	switch a.Kind.GroupResource().String() {
+	switch resource {
 	case "nodes":
 		return restrictedNode(node, a)
 	case "pods":
@@ -59,6 +65,8 @@ func restricted(node string, a *Attributes) string {
 		return restrictedToken(node, a)
 	case "persistentvolumes":
 		return restrictedVolume(node, a)
+	case "persistentvolumeclaims":
+		return restrictedClaim(a)
 	case "podcertificaterequests.certificates.k8s.io":
 		return restrictedCertificateRequest(node, a)
 	case "events", "events.events.k8s.io":
@@ -154,8 +162,13 @@ func restrictedPod(node string, a *Attributes) string {
 	if !ok || old.Spec.NodeName != node {
 		return "may only touch pods that are bound to it"
 	}
-	if next, ok := a.Object.(*corev1.Pod); ok && !maps.Equal(next.Labels, old.Labels) {
+	switch next, ok := a.Object.(*corev1.Pod); {
+	case !ok:
+	case !maps.Equal(next.Labels, old.Labels):
 		return "may not change the labels of pods"
+	case !equality.Semantic.DeepEqual(next.Status.ResourceClaimStatuses, old.Status.ResourceClaimStatuses),
+		!equality.Semantic.DeepEqual(next.Status.ExtendedResourceClaimStatus, old.Status.ExtendedResourceClaimStatus):
+		return "may not change the resource claims in the status of pods"
 	}
 	return ""
 }

@@ -1,14 +1,18 @@
 package admission
 
 import (
+	"slices"
+
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/auth"
 )
 
 // restrictedToken lets an agent ask for a token only on behalf of a pod that is bound to its node, to which the token is
-// bound, and for an audience that the pod asks for itself.
+// bound, and for an audience that the pod or one of its CSI drivers asks for.
 func restrictedToken(node string, a *Attributes) string {
 	req, ok := a.Object.(*authenticationv1.TokenRequest)
 	if !ok || a.Operation != Create || a.Subresource != "token" {
@@ -38,7 +42,7 @@ func restrictedToken(node string, a *Attributes) string {
 	if len(req.Spec.Audiences) == 1 {
 		audience = req.Spec.Audiences[0]
 	}
-	if !wantsAudience(pod, audience) {
+	if !wantsAudience(pod, audience) && !driverWantsAudience(a, pod, audience) {
 		return "is not authorized to request tokens for audience \"" + audience + "\""
 	}
 	return ""
@@ -57,4 +61,21 @@ func wantsAudience(pod *corev1.Pod, audience string) bool {
 		}
 	}
 	return false
+}
+
+// driverWantsAudience reports whether the CSIDriver of one of the pod's volumes has the audience in its tokenRequests.
+func driverWantsAudience(a *Attributes, pod *corev1.Pod, audience string) bool {
+	var drivers []string
+	for _, source := range auth.CSIVolumes(a.View, pod) {
+		drivers = append(drivers, source.Driver)
+	}
+	for i := range pod.Spec.Volumes {
+		if source := pod.Spec.Volumes[i].CSI; source != nil {
+			drivers = append(drivers, source.Driver)
+		}
+	}
+	return slices.ContainsFunc(drivers, func(name string) bool {
+		driver, ok := find[*storagev1.CSIDriver](a, fsm.Key{Resource: "csidrivers.storage.k8s.io", Name: name})
+		return ok && slices.ContainsFunc(driver.Spec.TokenRequests, func(r storagev1.TokenRequest) bool { return r.Audience == audience })
+	})
 }

@@ -31,3 +31,21 @@ func restrictedVolume(node string, a *Attributes) string {
 	}
 	return ""
 }
+
+// restrictedClaim lets a node report the progress of a claim's expansion, and nothing else.
+func restrictedClaim(a *Attributes) string {
+	old, had := a.Old.(*corev1.PersistentVolumeClaim)
+	next, has := a.Object.(*corev1.PersistentVolumeClaim)
+	if !had || !has || a.Subresource != "status" {
+		return "may only update the status of claims"
+	}
+	masked := next.DeepCopy()
+	masked.TypeMeta, masked.ManagedFields, masked.ResourceVersion = old.TypeMeta, old.ManagedFields, old.ResourceVersion
+	status := &masked.Status
+	status.Capacity, status.Conditions = old.Status.Capacity, old.Status.Conditions
+	status.AllocatedResources, status.AllocatedResourceStatuses = old.Status.AllocatedResources, old.Status.AllocatedResourceStatuses
+	if !equality.Semantic.DeepEqual(masked, old) {
+		return "may only change capacity, conditions, allocatedResources and allocatedResourceStatuses in the status of claims"
+	}
+	return ""
+}

@@ -23,7 +23,7 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 	case "/pods":
 		return z.ownPod(node, a)
 	case "/services", "/namespaces", "discovery.k8s.io/endpointslices", "node.k8s.io/runtimeclasses",
-		"certificates.k8s.io/clustertrustbundles", "networking.k8s.io/servicecidrs":
+		"certificates.k8s.io/clustertrustbundles", "networking.k8s.io/servicecidrs", "storage.k8s.io/csidrivers":
 		return slices.Contains(reads, a.Verb) && a.Subresource == "", "a node may only read " + a.Resource
 	case "/events", "events.k8s.io/events":
 		return slices.Contains([]string{"create", "update", "patch"}, a.Verb) && a.Subresource == "", "a node may only write events"
@@ -31,10 +31,18 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 		return a.Verb == "get" && a.Subresource == "" && z.refers(node, a),
 			"no pod on node '" + node + "' refers to the object"
 	case "/persistentvolumeclaims":
-		return a.Verb == "get" && a.Subresource == "" && z.claims(node, a.Namespace, a.Name),
+		return (a.Verb == "get" && a.Subresource == "" || changes(a) && a.Subresource == "status") && z.claims(node, a.Namespace, a.Name),
 			"no pod on node '" + node + "' uses the claim"
 	case "/persistentvolumes":
 		return z.ownVolume(node, a)
+	case "storage.k8s.io/volumeattachments":
+		return z.ownAttachment(node, a), "a node may only read its own attachments, by name"
+	case "storage.k8s.io/csinodes":
+		return ownCSINode(node, a), "a node may only use the CSINode of its name"
+	case "resource.k8s.io/resourceclaims":
+		return a.Verb == "get" && a.Subresource == "" && z.usesDevices(node, a), "no pod on node '" + node + "' uses the claim"
+	case "resource.k8s.io/resourceslices":
+		return z.ownSlice(node, a), "a node may only use its own slices, and select them by spec.nodeName=" + node
 	case "/serviceaccounts":
 		return (a.Verb == "create" && a.Subresource == "token" || a.Verb == "get" && a.Subresource == "") && z.runsAs(node, a),
 			"no pod on node '" + node + "' runs as the service account"
@@ -47,6 +55,8 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 	}
 	return false, "a node may not touch " + a.Resource
 }
+
+func changes(a Attributes) bool { return a.Verb == "update" || a.Verb == "patch" }
 
 // ownCertificateRequest lets a node create and read its PodCertificateRequests. Admission checks a new request's content.
 func (z *Authorizer) ownCertificateRequest(node string, a Attributes) bool {
@@ -93,7 +103,7 @@ func (z *Authorizer) ownPod(node string, a Attributes) (bool, string) {
 	}
 	reading := a.Verb == "get" && (a.Subresource == "" || a.Subresource == "status")
 	finishing := a.Verb == "delete" && a.Subresource == ""
-	reporting := (a.Verb == "update" || a.Verb == "patch") && a.Subresource == "status"
+	reporting := changes(a) && a.Subresource == "status"
 	if a.Verb == "create" && a.Subresource == "" {
 		return true, "" // mirrors of the pods that it runs from files: admission sees what it is
 	}
@@ -124,7 +134,7 @@ func (z *Authorizer) refers(node string, a Attributes) bool {
 			return true
 		}
 	}
-	return false
+	return a.Resource == "secrets" && z.mountsWith(node, corev1.SecretReference{Namespace: a.Namespace, Name: a.Name})
 }
 
 // References lists the names of the ConfigMaps or Secrets that a pod's specification mentions.
@@ -186,6 +196,8 @@ func volume(v *corev1.Volume, resource string) []string {
 		names = append(names, v.Secret.SecretName)
 	case resource == "configmaps" && v.ConfigMap != nil:
 		names = append(names, v.ConfigMap.Name)
+	case resource == "secrets" && v.CSI != nil && v.CSI.NodePublishSecretRef != nil:
+		names = append(names, v.CSI.NodePublishSecretRef.Name)
 	case v.Projected != nil:
 		for _, s := range v.Projected.Sources {
 			if resource == "secrets" && s.Secret != nil {

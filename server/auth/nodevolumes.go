@@ -4,8 +4,10 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
@@ -33,13 +35,71 @@ func (z *Authorizer) ownVolume(node string, a Attributes) (bool, string) {
 // claims reports whether a pod on the node uses the claim.
 func (z *Authorizer) claims(node, namespace, claim string) bool {
 	for o := range z.view().ByIndex("pods", "node", node) {
-		pod := o.Value.(*corev1.Pod)
-		if o.Namespace == namespace && slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool {
-			return v.PersistentVolumeClaim != nil && v.PersistentVolumeClaim.ClaimName == claim ||
-				v.Ephemeral != nil && pod.Name+"-"+v.Name == claim
-		}) {
+		if o.Namespace == namespace && slices.Contains(claimsOf(o.Value.(*corev1.Pod)), claim) {
 			return true
 		}
 	}
 	return false
+}
+
+func claimsOf(pod *corev1.Pod) (names []string) {
+	for i := range pod.Spec.Volumes {
+		switch v := &pod.Spec.Volumes[i]; {
+		case v.PersistentVolumeClaim != nil:
+			names = append(names, v.PersistentVolumeClaim.ClaimName)
+		case v.Ephemeral != nil:
+			names = append(names, pod.Name+"-"+v.Name)
+		}
+	}
+	return names
+}
+
+// CSIVolumes returns the CSI PersistentVolumes behind a pod's claims. It follows the volume's claimRef, because the
+// author of a claim can name any volume.
+func CSIVolumes(v fsm.View, pod *corev1.Pod) (sources []*corev1.CSIPersistentVolumeSource) {
+	for _, claim := range claimsOf(pod) {
+		for o := range v.ByIndex("persistentvolumes", "claim", pod.Namespace+"/"+claim) {
+			if source := o.Value.(*corev1.PersistentVolume).Spec.CSI; source != nil {
+				sources = append(sources, source)
+			}
+		}
+	}
+	return sources
+}
+
+// usesCSIVolume reports whether a pod on the node uses a CSI PersistentVolume that matches.
+func (z *Authorizer) usesCSIVolume(node string, match func(*corev1.CSIPersistentVolumeSource) bool) bool {
+	view := z.view()
+	for o := range view.ByIndex("pods", "node", node) {
+		if slices.ContainsFunc(CSIVolumes(view, o.Value.(*corev1.Pod)), match) {
+			return true
+		}
+	}
+	return false
+}
+
+// mountsWith reports whether the node needs the Secret for a volume. The Secrets of a driver's controller are not for nodes.
+func (z *Authorizer) mountsWith(node string, secret corev1.SecretReference) bool {
+	is := func(ref *corev1.SecretReference) bool { return ref != nil && *ref == secret }
+	return z.usesCSIVolume(node, func(s *corev1.CSIPersistentVolumeSource) bool {
+		return is(s.NodeStageSecretRef) || is(s.NodePublishSecretRef) || is(s.NodeExpandSecretRef)
+	})
+}
+
+// ownAttachment lets a node read its VolumeAttachments by name, and watch for an attachment that one of its pods needs.
+func (z *Authorizer) ownAttachment(node string, a Attributes) bool {
+	if !slices.Contains(reads, a.Verb) || a.Subresource != "" || a.Name == "" {
+		return false
+	}
+	if o, ok := z.view().Get(fsm.Key{Resource: a.Resource + "." + a.Group, Name: a.Name}); ok {
+		return o.Value.(*storagev1.VolumeAttachment).Spec.NodeName == node
+	}
+	return a.Verb == "get" || z.usesCSIVolume(node, func(s *corev1.CSIPersistentVolumeSource) bool {
+		return attachment.Name(s, node) == a.Name
+	})
+}
+
+// ownCSINode lets a node keep the CSINode of its name. Admission checks the name of a new CSINode.
+func ownCSINode(node string, a Attributes) bool {
+	return a.Subresource == "" && (a.Verb == "create" || a.Name == node && (changes(a) || a.Verb == "get" || a.Verb == "delete"))
 }

@@ -38,7 +38,12 @@ func takePodStatus(p, body *corev1.Pod) field.ErrorList {
 			path.Child("containerStatuses").Index(i))...)
 	}
 	class, observed := p.Status.QOSClass, p.Status.ObservedGeneration
+	claims, extended := p.Status.ResourceClaimStatuses, p.Status.ExtendedResourceClaimStatus
 	p.Status = body.Status
+	if p.Status.ResourceClaimStatuses == nil { // an old client omits these fields
+		p.Status.ResourceClaimStatuses = claims
+	}
+	setDefault(&p.Status.ExtendedResourceClaimStatus, extended)
 	setDefault(&class, podrules.ComputeQOS(&p.Spec))
 	p.Status.QOSClass = class
 	setDefault(&p.Status.Phase, corev1.PodPending)

@@ -117,6 +117,9 @@ func schedulerRules() []rbacv1.PolicyRule {
 		allow(readChange, dynamic, "resourceclaims/status"),
 		allow([]string{"update"}, core, "pods/finalizers"),
 		allow(read, dynamic, "resourceslices"),
+		allow([]string{"create", "delete"}, dynamic, "resourceclaims"),
+		allow(read, dynamic, "devicetaintrules"),
+		allow(change, dynamic, "resourceclaims/binding"),
 	}
 	return append(rules, asking()...)
 }
