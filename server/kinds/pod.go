@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
-// ByNode is the index of pods by the name of their node. The empty name finds the unbound pods.
+// ByNode is the index of pods and VolumeAttachments by the name of their node. The empty name finds the unbound pods.
 const ByNode = "node"
 
 func pod() *Kind {

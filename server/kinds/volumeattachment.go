@@ -46,6 +46,9 @@ func volumeAttachment() *Kind {
 			return apivalidation.ValidateImmutableField(obj.(*storagev1.VolumeAttachment).Spec, old.(*storagev1.VolumeAttachment).Spec, field.NewPath("spec"))
 		},
 		Subresources: map[string]Subresource{"status": statusAlone(gvk, newBody, takeAttachmentStatus)},
+		Indexes: map[string]fsm.IndexFunc{ByNode: func(obj fsm.Value) []string {
+			return []string{obj.(*storagev1.VolumeAttachment).Spec.NodeName}
+		}},
 		Columns: []metav1.TableColumnDefinition{
 			{Name: "Attacher", Type: "string", Format: "name", Description: spec["attacher"]},
 			column("PV", "string", storagev1.VolumeAttachmentSource{}.SwaggerDoc()["persistentVolumeName"]),

@@ -19,11 +19,16 @@ func keyOf(p *corev1.Pod) podKey { return podKey{Namespace: p.Namespace, Name: p
 
 // placed is a pod on a node: bound to it, or counted in by the present plan.
 type placed struct {
-	pod   *corev1.Pod
-	on    *node
-	need  amounts
-	ports []hostPort
-	terms []*affinityTerm // the pod's own affinity and anti-affinity terms
+	pod    *corev1.Pod
+	on     *node
+	need   amounts
+	ports  []hostPort
+	claims []claimKey      // its PersistentVolumeClaims
+	terms  []*affinityTerm // the pod's own affinity and anti-affinity terms
+}
+
+func newPlaced(pod *corev1.Pod, on *node) *placed {
+	return &placed{pod: pod, on: on, need: requests(pod), ports: hostPorts(pod), claims: claimsOf(pod)}
 }
 
 // clusterCache holds every node, its pods, and the indexes that spare filters a scan of all pods. Events update the
@@ -31,12 +36,13 @@ type placed struct {
 //
 // A node keeps its slot for life. Data about all nodes is kept in slices, indexed by slot.
 type clusterCache struct {
-	nodes map[string]*node
-	slots []*node // nil where free
-	rooms []room
-	order []int // the slots of all nodes, by the nodes' names
-	spare []int // free slots
-	pods  map[podKey]*placed
+	nodes  map[string]*node
+	slots  []*node // nil where free
+	rooms  []room
+	order  []int // the slots of all nodes, by the nodes' names
+	spare  []int // free slots
+	pods   map[podKey]*placed
+	claims claimUsers
 
 	marked     [3]int // how many nodes have each mark
 	namespaces map[string]labels.Set
@@ -46,6 +52,7 @@ type clusterCache struct {
 	scores     scoreCaches
 	view       fsm.View // the state that the cache reflects; claims and volumes are read from it
 	scratch    scratch  // of one decision at a time
+	attempt    attempt
 }
 
 func newClusterCache() *clusterCache {
@@ -248,7 +255,7 @@ func less(a, b amounts) bool {
 
 // add counts the pod in as being on the node.
 func (cache *clusterCache) add(pod *corev1.Pod, on *node) *placed {
-	p := &placed{pod: pod, on: on, need: requests(pod), ports: hostPorts(pod)}
+	p := newPlaced(pod, on)
 	cache.restore(p)
 	return p
 }
@@ -259,6 +266,8 @@ func (cache *clusterCache) restore(p *placed) {
 	cache.pods[k], p.on.pods[k] = p, p
 	cache.rooms[p.on.slot].take(&p.need, 1)
 	p.on.take(p, 1)
+	cache.claims.add(p, 1)
+	p.on.claims.add(p, 1)
 	cache.scores.touch(p.on.slot)
 	cache.affinity.add(p)
 }
@@ -270,6 +279,8 @@ func (cache *clusterCache) remove(p *placed) {
 	delete(p.on.pods, k)
 	cache.rooms[p.on.slot].take(&p.need, -1)
 	p.on.take(p, -1)
+	cache.claims.add(p, -1)
+	p.on.claims.add(p, -1)
 	cache.scores.touch(p.on.slot)
 	cache.affinity.remove(p)
 }

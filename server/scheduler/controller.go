@@ -23,6 +23,10 @@ const (
 	budgets = pdb.Resource
 )
 
+// watched are the resources that decisions depend on, in the order in which a plan reads their changes.
+var watched = []string{"namespaces", "nodes", "pods", budgets,
+	volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes, volumeutil.Drivers, capacities, volumeutil.CSINodes, volumeutil.Attachments}
+
 // pass is the key whose one plan places all pods that wait.
 var pass = []fsm.Key{{Resource: "scheduler", Name: "pass"}}
 
@@ -37,15 +41,11 @@ func NewWithWebhooks(slowBindings func() bool, meter Meter) controllers.Controll
 		s.profiles[p.Name] = &p
 	}
 	s.begin()
-	return controllers.Controller{
-		Name: corev1.DefaultSchedulerName,
-		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-			"pods": s.note, "nodes": s.note, "namespaces": s.note, budgets: s.note,
-			volumeutil.Claims: s.note, volumeutil.Volumes: s.note, volumeutil.Classes: s.note,
-		},
-		Begin: s.begin,
-		Plan:  s.plan,
+	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{}
+	for _, resource := range watched {
+		watches[resource] = s.note
 	}
+	return controllers.Controller{Name: corev1.DefaultSchedulerName, Watches: watches, Begin: s.begin, Plan: s.plan}
 }
 
 // scheduler is the state that one loop keeps from plan to plan.
@@ -126,7 +126,7 @@ func (r *round) catchUp() {
 		}
 	}
 	r.state.cache.view = r.view
-	for _, resource := range []string{"namespaces", "nodes", "pods", budgets, volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes} {
+	for _, resource := range watched {
 		for k := range r.state.changed {
 			if k.Resource == resource {
 				r.state.happened |= r.read(k)
@@ -150,8 +150,10 @@ func (r *round) read(k fsm.Key) event {
 		return r.state.cache.setNode(r.view, k)
 	case budgets:
 		return budgetChanged
-	case volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes:
+	case volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes, volumeutil.Drivers, capacities:
 		return storageChanged
+	case volumeutil.CSINodes, volumeutil.Attachments:
+		return limitsChanged
 	}
 	if r.state.bindings[k] != nil { // the pod keeps its room until the binding has ended
 		return 0
@@ -183,11 +185,19 @@ func (r *round) enqueue(k fsm.Key) {
 func (r *round) try(w *waiting) {
 	pod, began := w.pod, time.Now()
 	nominated := r.nominatedAhead(pod)
-	claims := volumesOf(r.view, pod)
+	claims := r.state.cache.begin(pod, &w.provisioning).volumes
+	if message := w.provisioning.failure(claims); message != "" {
+		r.clearNomination(keyOf(pod))
+		r.reportUnschedulable(pod, message, "")
+		w.attempts = w.provisioning.failures() - 1
+		r.state.queue.retry(w, r.now)
+		r.state.stopwatch.tried(pod, began, false)
+		return
+	}
 	d := r.state.cache.decide(pod, nominated, r.state.profiles[pod.Spec.SchedulerName])
 	r.state.stopwatch.decided(began)
 	if d.on != nil {
-		if claims.reserve(&r.plan, d.on.obj) {
+		if claims.reserve(&r.plan, d.on.obj, &w.provisioning) {
 			r.hold(pod, d.on.obj.Name)
 			r.state.queue.park(w, storageChanged|nodeGone|nodeLabels, r.now)
 			w.attempts, w.failed = 0, time.Time{} // it goes on as soon as its claims are bound

@@ -23,6 +23,7 @@ const (
 	namespaceChanged
 	budgetChanged
 	storageChanged
+	limitsChanged // the drivers of a node, or its attached volumes
 )
 
 // nodeChanges are the events between two states of a node.

@@ -6,11 +6,12 @@ import (
 
 // node is a Node with its pods, and their host ports and extended resources.
 type node struct {
-	obj   *corev1.Node
-	slot  int // where it is in everything that is kept by slot
-	pods  map[podKey]*placed
-	more  map[corev1.ResourceName]int64 // the free amounts of other than the basic resources; may be negative
-	ports map[hostPort]int              // how many pods have each
+	obj    *corev1.Node
+	slot   int // where it is in everything that is kept by slot
+	pods   map[podKey]*placed
+	more   map[corev1.ResourceName]int64 // the free amounts of other than the basic resources; may be negative
+	ports  map[hostPort]int              // how many pods have each
+	claims claimUsers
 }
 
 // room holds the fields that are read for every pod and every node. All rooms are in one slice, so scanning thousands of them

@@ -10,7 +10,7 @@ import (
 // nominate reserves room for the pending pod on the node.
 func (r *round) nominate(pod *corev1.Pod, on string) {
 	if n := r.state.cache.nodes[on]; n != nil {
-		r.nominated = append(r.nominated, &placed{pod: pod, on: n, need: requests(pod), ports: hostPorts(pod)})
+		r.nominated = append(r.nominated, newPlaced(pod, n))
 	}
 }
 

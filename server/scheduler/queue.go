@@ -28,6 +28,8 @@ type waiting struct {
 	ready    time.Time // when it becomes active
 	active   bool
 	gone     bool // it waits no more; the heap may still have it
+
+	provisioning provisioning
 }
 
 // queue is all pods that wait. The active ones are ordered: by priority, then age, then name.
@@ -111,7 +113,7 @@ func (q *queue) park(w *waiting, wakes event, now time.Time) {
 	q.at(w, now.Add(longest))
 }
 
-// retry adds a pod whose binding was refused. It becomes active after its backoff.
+// retry adds a pod whose binding or provisioning has failed. It becomes active after its backoff.
 func (q *queue) retry(w *waiting, now time.Time) {
 	q.pods[keyOf(w.pod)] = w
 	q.park(w, 0, now)

@@ -28,6 +28,7 @@ var spreadingOut = []score{
 	{"NodeResourcesFit", 1, true, leastAllocated},
 	{"NodeResourcesBalancedAllocation", 1, true, balanced},
 	{"ImageLocality", 1, false, imageScore},
+	{"VolumeBinding", 1, false, capacityScore},
 	{"TaintToleration", 3, false, taintScore},
 	{"NodeAffinity", 2, false, nodeAffinityScore},
 	{"PodTopologySpread", 2, false, spreadScore},

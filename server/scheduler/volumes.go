@@ -5,13 +5,16 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
+)
+
+const (
+	reasonNoVolume = "node(s) didn't find available persistent volumes to bind"
+	reasonNoSpace  = "node(s) did not have enough free storage"
 )
 
 // volumes holds the demands of a pod's claims on its node.
@@ -21,17 +24,20 @@ type volumes struct {
 	stop string
 	// made means that the missing claim is an ephemeral volume's, which a controller creates at once.
 	made bool
+	// claims are all claims of the pod, each once.
+	claims []*corev1.PersistentVolumeClaim
 	// bound are the volumes that the pod has already.
 	bound []*corev1.PersistentVolume
 	// delayed are the claims that get their volumes once the pod has a node, the largest first.
 	delayed []*corev1.PersistentVolumeClaim
-	// candidates has an entry for each delayed claim.
+	// candidates and supplies have an entry for each delayed claim.
 	candidates []volumeCandidates
+	supplies   []supply
 }
 
 // checkVolumes is about the volumes that a pod has, or is to get once it has a node.
-func checkVolumes(cache *clusterCache, pod *corev1.Pod) check {
-	s := volumesOf(cache.view, pod)
+func checkVolumes(cache *clusterCache, _ *corev1.Pod) check {
+	s := cache.attempt.volumes
 	if s == nil {
 		return check{}
 	}
@@ -82,37 +88,20 @@ func unusable(v fsm.View, pod *corev1.Pod, c *corev1.PersistentVolumeClaim, name
 		return volumeutil.Foreign(pod, c)
 	case !volumeutil.FullyBound(c) && !volumeutil.Delayed(v, c):
 		return "pod has unbound immediate PersistentVolumeClaims"
-	case slices.Contains(c.Spec.AccessModes, corev1.ReadWriteOncePod) && usedByAnother(v, pod, name):
-		return "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode"
 	}
 	return ""
-}
-
-// usedByAnother reports whether another pod that has a node uses the claim.
-func usedByAnother(v fsm.View, pod *corev1.Pod, claim string) bool {
-	for o := range v.List("pods", pod.Namespace) {
-		other, ok := o.Value.(*corev1.Pod)
-		if !ok || other.UID == pod.UID || other.Spec.NodeName == "" || podrules.HasEnded(other) {
-			continue
-		}
-		if slices.ContainsFunc(other.Spec.Volumes, func(volume corev1.Volume) bool {
-			name, _ := volumeutil.ClaimOf(other, &volume)
-			return name == claim
-		}) {
-			return true
-		}
-	}
-	return false
 }
 
 // brief reports whether the pod waits only for an ephemeral volume's claim. It may be called on nil.
 func (s *volumes) brief() bool { return s != nil && s.made }
 
 func (s *volumes) add(c *corev1.PersistentVolumeClaim) {
+	if slices.Contains(s.claims, c) {
+		return
+	}
+	s.claims = append(s.claims, c)
 	if !volumeutil.FullyBound(c) {
-		if !slices.Contains(s.delayed, c) {
-			s.delayed = append(s.delayed, c)
-		}
+		s.delayed = append(s.delayed, c)
 		return
 	}
 	if pv := volumeutil.Volume(s.view, c.Spec.VolumeName); pv != nil {
@@ -131,6 +120,7 @@ func (s *volumes) findFree() {
 	}
 	for _, c := range s.delayed {
 		s.candidates = append(s.candidates, newVolumeCandidates(c, free))
+		s.supplies = append(s.supplies, newSupply(s.view, c))
 	}
 }
 
@@ -142,71 +132,42 @@ func (s *volumes) refuse(node *corev1.Node) string {
 	case slices.ContainsFunc(s.bound, func(pv *corev1.PersistentVolume) bool { return !volumeutil.Reachable(pv, node) }):
 		return "node(s) didn't match PersistentVolume's node affinity"
 	}
-	if _, ok := s.match(node); !ok {
-		return "node(s) didn't find available persistent volumes to bind"
-	}
-	return ""
+	_, why := s.match(node)
+	return why
 }
 
-// match returns a volume on the node for each delayed claim, or nil for a claim whose volume must be provisioned. It reports
-// whether every claim can get a volume.
-func (s *volumes) match(node *corev1.Node) ([]*corev1.PersistentVolume, bool) {
-	found := make([]*corev1.PersistentVolume, len(s.delayed))
-	for i, c := range s.delayed {
-		found[i] = s.candidates[i].best(node, found[:i])
-		if found[i] == nil && !s.provisions(c, node) {
-			return nil, false
+// match returns a volume on the node for each delayed claim, or nil for a claim whose volume must be provisioned. If a claim
+// can get no volume, match returns the reason.
+func (s *volumes) match(node *corev1.Node) (found []*corev1.PersistentVolume, why string) {
+	found = make([]*corev1.PersistentVolume, len(s.delayed))
+	for i := range s.delayed {
+		if found[i] = s.candidates[i].best(node, found[:i]); found[i] == nil {
+			if why := s.supplies[i].refuse(node); why != "" {
+				return nil, why
+			}
 		}
 	}
-	return found, true
-}
-
-// provisions reports whether a volume for the claim can be made on the node. Once one is being made on a node, the pod
-// can go nowhere else.
-func (s *volumes) provisions(c *corev1.PersistentVolumeClaim, node *corev1.Node) bool {
-	class := volumeutil.Class(s.view, volumeutil.ClassName(c))
-	if class == nil || class.Provisioner == volumeutil.NoProvisioner {
-		return false
-	}
-	if selected := c.Annotations[volumeutil.SelectedNode]; selected != "" {
-		return selected == node.Name
-	}
-	return allowed(class, node)
-}
-
-// allowed evaluates a class's topologies, which are alternatives.
-func allowed(class *storagev1.StorageClass, node *corev1.Node) bool {
-	return len(class.AllowedTopologies) == 0 || slices.ContainsFunc(class.AllowedTopologies, func(t corev1.TopologySelectorTerm) bool {
-		return len(t.MatchLabelExpressions) > 0 && !slices.ContainsFunc(t.MatchLabelExpressions, func(r corev1.TopologySelectorLabelRequirement) bool {
-			value, has := node.Labels[r.Key]
-			return !has || !slices.Contains(r.Values, value)
-		})
-	})
+	return found, ""
 }
 
 // reserve binds or requests volumes on the node for the pod's delayed claims, and reports whether the pod must wait for them.
 // The pod is bound only after it has all its volumes. reserve may be called on nil.
-func (s *volumes) reserve(p *controllers.Plan, node *corev1.Node) (wait bool) {
+func (s *volumes) reserve(p *controllers.Plan, node *corev1.Node, asked *provisioning) (wait bool) {
 	if s == nil || len(s.delayed) == 0 {
 		return false
 	}
-	found, ok := s.match(node)
-	if !ok {
-		return true
-	}
-	for i, c := range s.delayed {
-		switch pv := found[i]; {
-		case pv != nil && (pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID == ""):
+	found, _ := s.match(node)
+	for i, pv := range found {
+		switch c := s.delayed[i]; {
+		case pv == nil:
+			asked.ask(p, c, node.Name)
+		case pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID == "":
 			next := pv.DeepCopy()
 			if pv.Spec.ClaimRef == nil {
 				volumeutil.Annotate(next, volumeutil.BoundByController, "yes")
 			}
 			next.Spec.ClaimRef = volumeutil.Reference(c)
 			p.Update(volumeutil.Volumes, next)
-		case pv == nil && c.Annotations[volumeutil.SelectedNode] != node.Name:
-			next := c.DeepCopy()
-			volumeutil.Annotate(next, volumeutil.SelectedNode, node.Name)
-			p.Update(volumeutil.Claims, next)
 		}
 	}
 	return true

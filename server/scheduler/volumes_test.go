@@ -115,7 +115,7 @@ func TestAPodWaitsForItsClaims(t *testing.T) {
 		"none":    `persistentvolumeclaim "missing" not found`,
 		"unbound": "pod has unbound immediate PersistentVolumeClaims",
 		"nowhere": "node(s) didn't find available persistent volumes to bind",
-		"second":  "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode",
+		"second":  "ReadWriteOncePod access mode already in-use by another pod",
 		"first":   "a",
 	} {
 		if got := place(c, pod); !strings.Contains(got, want) {

@@ -62,6 +62,7 @@ func Explain(v fsm.View, pod *corev1.Pod) Explanation {
 
 func (e *Explanation) evaluate(cache *clusterCache, pod *corev1.Pod) {
 	admitted := 0
+	cache.begin(pod, &provisioning{})
 	checks := cache.checks(pod, anyFilter)
 	for _, slot := range cache.order {
 		verdict := Verdict{Node: cache.slots[slot].obj.Name}
@@ -75,7 +76,7 @@ func (e *Explanation) evaluate(cache *clusterCache, pod *corev1.Pod) {
 		}
 		e.Nodes = append(e.Nodes, verdict)
 	}
-	switch volumes := volumesOf(cache.view, pod); {
+	switch volumes := cache.attempt.volumes; {
 	case len(pod.Spec.SchedulingGates) > 0:
 		e.Status = fmt.Sprintf("It waits until its scheduling gates are removed: %s.", gateNames(pod))
 	case len(cache.order) == 0:
@@ -139,7 +140,18 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 		return []string{"Use another hostPort, or none: a Service reaches pods without."}
 	case "NodeResourcesFit":
 		return lacks(cache, slot, pod)
+	case "VolumeRestrictions":
+		return []string{"Another pod uses the ReadWriteOncePod claim: delete that pod, or give this pod a claim of its own."}
+	case "NodeVolumeLimits":
+		if c.why(slot)[0] == reasonVolumeCount {
+			return []string{"The node has as many volumes attached as their CSI driver allows: move a pod with such volumes away, or add a node."}
+		}
+		return []string{"Run the driver's DaemonSet on the node (" + c.why(slot)[0] + "); kubectl describe csinode " + n.obj.Name + " lists its drivers."}
 	case "VolumeBinding":
+		if c.why(slot)[0] == reasonNoSpace {
+			return []string{"The CSI driver reports no capacity for the claim on this node: request less, or add storage. " +
+				"If kubectl get csistoragecapacities -A lists nothing for the class, start its provisioner with --enable-capacity."}
+		}
 		return []string{"Give the pod claims that this node can use (" + strings.Join(c.why(slot), ", ") +
 			"): create a volume that fits, or free the claim or its node."}
 	case "PodTopologySpread":
