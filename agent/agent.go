@@ -23,9 +23,6 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer unlock()
-	if err := cfg.openPaths(); err != nil {
-		return err
-	}
 	if err := kernel.SaveForwarding(cfg.RunDir); err != nil {
 		cfg.Log.Warn("holt reset will leave IP forwarding on", "error", err)
 	}
@@ -35,6 +32,9 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer self.api.Close()
+	if err := cfg.openPaths(); err != nil {
+		return err
+	}
 	return run(ctx, &cfg, self, inherited)
 }
 

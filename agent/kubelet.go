@@ -33,7 +33,7 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		return kubeletPort{}, fmt.Errorf("kubelet port: %w; stop the process that has the port", err)
 	}
 	handler := streams.Handler(streams.Config{
-		LogDir: cfg.data("logs"), Allow: streams.FromServer, Pods: desired.Pods, RunningPods: w.pods.RunningPods,
+		LogDir: cfg.paths.PodLogs(), Allow: streams.FromServer, Pods: desired.Pods, RunningPods: w.pods.RunningPods,
 		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: w.health.meter.Handler(),
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision,
 		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize,
@@ -63,7 +63,7 @@ func kubeletSettings(cfg *Config, grant join.Grant) map[string]any {
 		"authentication": map[string]any{"anonymous": map[string]bool{"enabled": false}, "webhook": map[string]bool{"enabled": true}},
 		"clusterDomain":  grant.Cluster.Domain, "clusterDNS": []netip.Addr{grant.Cluster.DNS}, "resolvConf": cfg.ResolvConf,
 		"cgroupDriver": "cgroupfs", "cgroupRoot": cfg.CgroupRoot, "podPidsLimit": cfg.PodMaxPids,
-		"staticPodPath": cfg.staticPodDir(), "podLogsDir": cfg.data("logs"),
+		"staticPodPath": cfg.staticPodDir(), "podLogsDir": cfg.paths.PodLogs(),
 		"imageGCHighThresholdPercent": cfg.ImageGCHigh, "imageGCLowThresholdPercent": cfg.ImageGCLow,
 		"imageMinimumGCAge":                cfg.ImageMinAge.String(),
 		"allowedUnsafeSysctls":             cfg.AllowedUnsafeSysctls,

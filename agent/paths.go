@@ -1,17 +1,24 @@
 package agent
 
 import (
-	"path"
+	"os"
+	"path/filepath"
 
 	"github.com/holt-project/holt/agent/nodepaths"
 )
 
-// localHostCgroups matches the --cgroup-root that holt up gives to its hosts, in every release.
-const localHostCgroups = "/holt/*/*/pods"
-
 // openPaths settles the folders that drivers and log collectors know.
-func (c *Config) openPaths() error {
-	local, err := path.Match(localHostCgroups, c.CgroupRoot)
-	c.paths = nodepaths.Paths{Kubelet: c.KubeletDir, Logs: c.LogDir, Redirect: local}.OrBelow(c.DataDir)
+func (c *Config) openPaths() (err error) {
+	wanted, dataDir := nodepaths.Paths{Kubelet: c.KubeletDir, Logs: c.LogDir}, c.DataDir
+	for _, dir := range []*string{&wanted.Kubelet, &wanted.Logs, &dataDir} {
+		if *dir == "" {
+			continue
+		}
+		if *dir, err = filepath.Abs(*dir); err != nil {
+			return err
+		}
+	}
+	sandboxes, _ := os.ReadDir(filepath.Join(c.RunDir, "pods")) // missing after a boot
+	c.paths, err = nodepaths.Open(wanted.ForCgroup(c.CgroupRoot), dataDir, len(sandboxes) > 0, c.Log)
 	return err
 }

@@ -96,7 +96,7 @@ func podsConfig(cfg *Config, self member) (pods.Config, error) {
 	granted := self.identity.Grant.Cluster
 	return pods.Config{
 		Sysctls: sysctls, PodPids: cfg.PodMaxPids, Runtimes: cfg.Runtimes, NoSeccomp: noSeccomp,
-		NodeIPs: self.ips, RunDir: cfg.RunDir, DataDir: cfg.DataDir, LogDir: cfg.data("logs"), CgroupRoot: cfg.CgroupRoot,
+		NodeIPs: self.ips, RunDir: cfg.RunDir, DataDir: cfg.DataDir, CgroupRoot: cfg.CgroupRoot,
 		Paths: cfg.paths, ShimBinary: shim, ClusterDomain: granted.Domain, Capacity: capacity, Allocatable: allocatable,
 		Resolv: podResolv(cfg.ResolvConf, granted.Domain, granted.DNS),
 		// The limit lies above allocatable by the hard eviction threshold, so pods are evicted before the kernel kills one.

@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/agent/eviction"
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/shutdown"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
 )
@@ -46,7 +47,11 @@ ends or is killed, and it finds them again.`,
 	}
 	n.add(cmd, "node-ip", "address at which other nodes reach this one, or one of each IP family with a comma")
 	f := cmd.Flags()
-	f.StringVar(&c.DataDir, "data-dir", agent.DefaultDataDir, "folder of images, logs and the node's certificate")
+	f.StringVar(&c.DataDir, "data-dir", agent.DefaultDataDir, "folder of images, the pods' state and the node's certificate")
+	f.StringVar(&c.KubeletDir, "kubelet-dir", nodepaths.DefaultKubelet,
+		"folder of the pods' volumes and the drivers' sockets; if a kubelet has it, the agent takes kubelet in data-dir")
+	f.StringVar(&c.LogDir, "log-dir", nodepaths.DefaultLogs,
+		"folder whose pods and containers have the pods' logs; if a kubelet has them, the agent takes log in data-dir")
 	f.StringVar(&c.RunDir, "run-dir", agent.DefaultRunDir, "folder of sockets and mounts, which do not outlive a boot; keep the path short")
 	f.StringVar(&c.ImportDir, "import-dir", "", "folder of image archives to import")
 	f.StringVar(&c.Registries, "registries", agent.DefaultRegistries, "file of mirrors, credentials and certificates of image registries")

@@ -99,7 +99,7 @@ func awaitWriter(t *testing.T, c *harness.Cluster, namespace string, last *write
 			return fmt.Errorf("there is %v", harness.Describe(pods))
 		}
 		w.uid, w.node = string(pods[0].UID), pods[0].Spec.NodeName
-		files, err := filepath.Glob(filepath.Join(c.Local.DataDir(w.node), "logs", "*_"+w.uid, "writer", "*.log"))
+		files, err := filepath.Glob(filepath.Join(c.Local.DataDir(w.node), "log", "pods", "*_"+w.uid, "writer", "*.log"))
 		if err != nil || len(files) != 1 {
 			return errors.Join(fmt.Errorf("its logs are %v", files), err)
 		}

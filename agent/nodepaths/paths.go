@@ -15,15 +15,31 @@ const (
 // Paths are a node's folders on this machine.
 type Paths struct {
 	// Kubelet and Logs are the real folders that stand for DefaultKubelet and DefaultLogs.
-	Kubelet, Logs string
+	Kubelet string `json:"kubelet"`
+	Logs    string `json:"logs"`
 	// Redirect leads the usual paths, if pods and plug-ins name them, into Kubelet and Logs.
-	Redirect bool
+	Redirect bool `json:"-"`
 }
 
 // OrBelow replaces each empty folder by a folder below the agent's data folder.
 func (p Paths) OrBelow(dataDir string) Paths {
 	p.Kubelet = cmp.Or(p.Kubelet, filepath.Join(dataDir, "kubelet"))
 	p.Logs = cmp.Or(p.Logs, filepath.Join(dataDir, "log"))
+	return p
+}
+
+// ForCgroup adapts the folders to an agent's --cgroup-root. A host of a local cluster leaves the usual folders to the machine.
+// No flag can tell such a host, because holt up and its hosts may be of different releases.
+func (p Paths) ForCgroup(root string) Paths {
+	if p.Redirect, _ = filepath.Match("/holt/*/*/pods", root); !p.Redirect { // the pattern is well-formed
+		return p
+	}
+	if p.Kubelet == DefaultKubelet {
+		p.Kubelet = ""
+	}
+	if p.Logs == DefaultLogs {
+		p.Logs = ""
+	}
 	return p
 }
 

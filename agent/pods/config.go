@@ -88,11 +88,11 @@ type Parts struct {
 	Synced <-chan struct{}
 }
 
-// Config says where and how. NodeIPs, RunDir, DataDir, LogDir, CgroupRoot and ShimBinary are required.
+// Config says where and how. NodeIPs, RunDir, DataDir, CgroupRoot and ShimBinary are required.
 type Config struct {
 	NodeIPs dualstack.Addrs
-	// RunDir may be emptied by a restart of the machine; DataDir and LogDir may not.
-	RunDir, DataDir, LogDir string
+	// RunDir may be emptied by a restart of the machine; DataDir may not.
+	RunDir, DataDir string
 	// Paths are the folders that drivers and log collectors know. Empty folders mean folders below DataDir.
 	Paths nodepaths.Paths
 	// CgroupRoot is the group below which each pod has its own: absolute, clean, not the root.

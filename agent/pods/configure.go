@@ -60,7 +60,7 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 		NoSeccomp: s.m.cfg.NoSeccomp,
 	})
 	return protocol.Container{
-		ID: f.ID, Spec: spec, LogPath: s.state.logPath(c.Name, f.Attempt), LogMaxSize: s.m.cfg.LogMaxSize,
+		ID: f.ID, Spec: spec, LogPath: s.state.logFiles().File(c.Name, f.Attempt), LogMaxSize: s.m.cfg.LogMaxSize,
 		Stdin: c.Stdin, StdinOnce: c.StdinOnce, TTY: c.TTY, Target: s.targetID(pod, c.Name),
 	}, config, err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/pods/status"
-	"github.com/holt-project/holt/agent/shim/crilog"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -202,6 +200,7 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 		return 0, err
 	}
 	failpoint.Here(failpoint.Created)
+	s.state.linkLog(c.Name, f.Attempt)
 	s.state.event(c.Name, corev1.EventTypeNormal, "Created", "Created container: "+c.Name)
 	err = s.m.metrics.call("start_container", func() error { return s.box.shim.Start(callCtx, f.ID) })
 	if errors.As(err, &answer) && answer.Code == protocol.CodeRuntime {
@@ -238,17 +237,12 @@ func (s *starter) nextAttempt(ctx context.Context, c *corev1.Container, f *statu
 		f.Again()
 		f.Delay = s.nextDelay(f.Delay)
 	}
-	f.ID = attemptID(c.Name, f.Attempt)
+	f.ID, f.HashedID = attemptID(c.Name, f.Attempt), true
 	f.Resources = c.Resources.DeepCopy()
 	f.Image, f.ImageID, f.StopSignal = c.Image, imageID(img), stopSignal(c, img)
-	delete(s.state.lastEvents, c.Name)                                                   // a new attempt has its own story
-	if err := os.MkdirAll(filepath.Dir(s.state.logPath(c.Name, 0)), 0o700); err != nil { // before a reader looks for it
+	delete(s.state.lastEvents, c.Name) // a new attempt has its own story
+	if err := s.state.prepareLog(c.Name, f.Attempt); err != nil {
 		return err
-	}
-	for n := range crilog.Kept {
-		if err := os.Remove(crilog.Name(s.state.logPath(c.Name, f.Attempt-2), n)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			s.state.log.Warn("an old log stays", "error", err)
-		}
 	}
 	return s.state.save()
 }

@@ -3,11 +3,11 @@ package pods
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/volume"
 )
 
@@ -15,23 +15,23 @@ import (
 // that have ended.
 func (m *Manager) Reclaim(ctx context.Context) error {
 	m.mu.Lock()
-	var dirs []string
+	var ended []nodepaths.PodLog
 	for _, w := range m.workers {
 		select {
 		case <-w.state.done:
 			if pod, _ := w.state.desired(); pod != nil {
-				dirs = append(dirs, logDir(m.cfg.LogDir, pod.Namespace, pod.Name, pod.UID))
+				ended = append(ended, m.logFiles(pod))
 			}
 		default:
 		}
 	}
 	m.mu.Unlock()
 	var errs error
-	for _, dir := range dirs {
+	for _, logs := range ended {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		errs = errors.Join(errs, os.RemoveAll(dir))
+		errs = errors.Join(errs, logs.Remove())
 	}
 	return errs
 }
@@ -53,7 +53,7 @@ func (m *Manager) Places(pod *corev1.Pod) Places {
 	}
 	out.Files = map[string]string{"etc": w.box.files.etc(""), "message": w.state.messageFile("")}
 	each(pod, func(c *corev1.Container, _ bool) {
-		out.Logs[c.Name] = filepath.Join(logDir(m.cfg.LogDir, pod.Namespace, pod.Name, pod.UID), c.Name)
+		out.Logs[c.Name] = m.logFiles(pod).Dir(c.Name)
 		if number, _, ok := w.state.logs.find(c.Name, false); ok {
 			out.Written[c.Name] = filepath.Join(w.state.containerDir(attemptID(c.Name, number)), "upper")
 			out.Files["declared/"+c.Name] = w.state.declaredDir(attemptID(c.Name, number))

@@ -20,7 +20,7 @@
 //	RunDir/pods/UID                 the shim's folder
 //	RunDir/pods/UID/deadline.json   the last deadline that the shim has confirmed
 //	RunDir/boot                     the ID of the boot that RunDir belongs to
-//	LogDir/NAMESPACE_NAME_UID/CONTAINER/ATTEMPT.log
+//	Paths.PodLogs                   the containers' logs, with links in Paths.ContainerLogs
 //
 // # Invariants
 //

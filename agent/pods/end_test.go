@@ -39,7 +39,7 @@ func TestTheNodeEndsAPod(t *testing.T) {
 	if ended := got.Status.ContainerStatuses[0].State.Terminated; ended == nil || ended.ExitCode != 137 || !n.api.hasEvent("Evicted") {
 		t.Errorf("containers %+v, events %v", got.Status.ContainerStatuses, n.api.eventList())
 	}
-	logs := filepath.Join(n.cfg.LogDir, "default_victim_"+string(pod.UID))
+	logs := filepath.Join(n.cfg.Paths.PodLogs(), "default_victim_"+string(pod.UID))
 	if _, err := os.Stat(logs); err != nil {
 		t.Errorf("its log: %v", err)
 	}
@@ -178,7 +178,7 @@ func TestLostPodsAreSwept(t *testing.T) {
 	n.start()
 	n.await("the process to end", func() bool { return unix.Kill(pid, 0) != nil })
 	n.await("the logs to be gone", func() bool {
-		left, err := filepath.Glob(filepath.Join(n.cfg.LogDir, "*"))
+		left, err := filepath.Glob(filepath.Join(n.cfg.Paths.PodLogs(), "*"))
 		return err == nil && len(left) == 1 && strings.Contains(left[0], "_kept_")
 	})
 	n.waitReady("kept")

@@ -26,6 +26,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/volume"
@@ -92,7 +93,7 @@ func newNode(t *testing.T, change ...func(*pods.Config)) *node {
 	})
 	n := &node{T: t, store: store, api: newAPI(), links: &links{}, cfg: pods.Config{
 		NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: filepath.Join(dir, "run"), DataDir: filepath.Join(dir, "data"),
-		LogDir: filepath.Join(dir, "logs"), CgroupRoot: fmt.Sprintf("/holt-pods-test-%d-%d", os.Getpid(), serial.Add(1)),
+		Paths: nodepaths.Paths{}.OrBelow(filepath.Join(dir, "data")), CgroupRoot: fmt.Sprintf("/holt-pods-test-%d-%d", os.Getpid(), serial.Add(1)),
 		ShimBinary: testkit.Shim(t),
 		Resolv:     func(*corev1.Pod) (string, error) { return "nameserver 10.96.0.10\n", nil },
 		Timing: pods.Timing{Restart: 20 * time.Millisecond, RestartMax: 50 * time.Millisecond, Pull: 20 * time.Millisecond,
@@ -137,7 +138,7 @@ func (n *node) cleanUp() {
 	if err := n.store.Close(); err != nil {
 		n.Error(err)
 	}
-	for _, dir := range []string{n.cfg.RunDir + "/pods", n.cfg.DataDir + "/pods", n.cfg.LogDir} {
+	for _, dir := range []string{n.cfg.RunDir + "/pods", n.cfg.DataDir + "/pods", n.cfg.Paths.PodLogs(), n.cfg.Paths.ContainerLogs()} {
 		if entries, _ := os.ReadDir(dir); len(entries) > 0 {
 			n.Errorf("left in %s: %v", dir, entries)
 		}
@@ -218,7 +219,7 @@ func (n *node) log(pod, container string) string {
 	if err != nil {
 		n.Fatal(err)
 	}
-	data, err := os.ReadFile(filepath.Join(n.cfg.LogDir, path))
+	data, err := os.ReadFile(filepath.Join(n.cfg.Paths.PodLogs(), path))
 	if err != nil && !os.IsNotExist(err) {
 		n.Fatal(err)
 	}

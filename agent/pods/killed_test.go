@@ -27,8 +27,8 @@ const agentFile = "HOLT_TEST_AGENT"
 
 // killed says what such an agent works with.
 type killed struct {
-	Run, Data, Logs, Images, Group, Shim string
-	Pod                                  *corev1.Pod
+	Run, Data, Images, Group, Shim string
+	Pod                            *corev1.Pod
 }
 
 // agentToKill runs one pod until a failpoint ends the process; it gives up after a while.
@@ -50,7 +50,7 @@ func agentToKill(file string) int {
 	defer cancel()
 	api := newAPI()
 	api.create(k.Pod)
-	m := pods.New(pods.Config{NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: k.Run, DataDir: k.Data, LogDir: k.Logs,
+	m := pods.New(pods.Config{NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: k.Run, DataDir: k.Data,
 		CgroupRoot: k.Group, ShimBinary: k.Shim}, pods.Parts{Cluster: api, Sources: api, Images: store, Users: store, Links: &links{}},
 		slog.New(slog.NewTextHandler(os.Stderr, nil)))
 	api.changed(m.Sync)
@@ -66,7 +66,7 @@ func (n *node) killAgentAt(point failpoint.Point, pod *corev1.Pod) {
 		n.Fatal(err)
 	}
 	images := filepath.Join(filepath.Dir(n.cfg.DataDir), "images")
-	data, err := json.Marshal(killed{Run: n.cfg.RunDir, Data: n.cfg.DataDir, Logs: n.cfg.LogDir, Images: images,
+	data, err := json.Marshal(killed{Run: n.cfg.RunDir, Data: n.cfg.DataDir, Images: images,
 		Group: n.cfg.CgroupRoot, Shim: n.cfg.ShimBinary, Pod: pod})
 	file := filepath.Join(n.TempDir(), "agent.json")
 	if err == nil {

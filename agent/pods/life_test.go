@@ -55,7 +55,7 @@ func TestAContainerThatFailsIsRestartedMoreAndMoreSlowly(t *testing.T) {
 			return false
 		}
 		<-done
-		data, err := os.ReadFile(filepath.Join(n.cfg.LogDir, path))
+		data, err := os.ReadFile(filepath.Join(n.cfg.Paths.PodLogs(), path))
 		return err == nil && strings.Contains(string(data), "exiting with 4")
 	})
 }
@@ -118,7 +118,7 @@ func TestAStaticPodThatComesBackRunsAgain(t *testing.T) {
 	n.await("the first process to end", func() bool { return unix.Kill(first, 0) != nil })
 	n.await("another", func() bool {
 		path, _, err := n.ContainerLog("default", "back", "main", false)
-		text, _ := os.ReadFile(filepath.Join(n.cfg.LogDir, path))
+		text, _ := os.ReadFile(filepath.Join(n.cfg.Paths.PodLogs(), path))
 		return err == nil && strings.HasSuffix(string(text), " ready\n")
 	})
 	n.waitReady("back")

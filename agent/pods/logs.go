@@ -2,7 +2,6 @@ package pods
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 
@@ -111,7 +110,7 @@ func (l *logs) reason(pod *corev1.Pod, container string) string {
 }
 
 // ContainerLog tells where the log of a container's latest attempt is (or, with previous, of the one before), as a
-// path below Config.LogDir, and gives a channel that is closed when the attempt has ended and its log is whole.
+// path below Paths.PodLogs, and gives a channel that is closed when the attempt has ended and its log is whole.
 // Errors are the API's: NotFound for a pod that is not here, BadRequest for a container without such an attempt.
 func (m *Manager) ContainerLog(namespace, pod, container string, previous bool) (path string, done <-chan struct{}, err error) {
 	w := m.find(namespace, pod)
@@ -129,7 +128,7 @@ func (m *Manager) ContainerLog(namespace, pod, container string, previous bool) 
 	case !ok:
 		return "", nil, apierrors.NewBadRequest(fmt.Sprintf("container %q in pod %q is waiting to start: %s", container, pod, w.state.logs.reason(desired, container)))
 	}
-	return filepath.Join(logDir("", namespace, pod, desired.UID), container, fmt.Sprintf("%d.log", number)), done, nil
+	return m.logFiles(desired).Relative(container, number), done, nil
 }
 
 // find gives the worker of a desired pod.

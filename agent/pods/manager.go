@@ -80,7 +80,7 @@ func (m *Manager) Sync() {
 func (m *Manager) Run(ctx context.Context) error {
 	var group sync.WaitGroup
 	defer group.Wait()
-	if err := os.MkdirAll(m.cfg.LogDir, 0o755); err != nil {
+	if err := os.MkdirAll(m.cfg.Paths.PodLogs(), 0o755); err != nil {
 		return fmt.Errorf("pods: %w", err)
 	}
 	if err := forgetLastBoot(m.cfg.RunDir); err != nil {

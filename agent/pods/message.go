@@ -33,7 +33,7 @@ func (p *podState) terminationMessage(name string, f *status.Container, s protoc
 	c := findContainer(pod, name)
 	tail := ""
 	if c != nil && c.TerminationMessagePolicy == corev1.TerminationMessageFallbackToLogsOnError && s.ExitCode != 0 {
-		tail = readLogTail(p.logPath(name, f.Attempt))
+		tail = readLogTail(p.logFiles().File(name, f.Attempt))
 	}
 	return joinMessages(f.StopCause, cmp.Or(tail, s.Error))
 }

@@ -93,8 +93,3 @@ func (r *podRecord) write(dir string, put func(path string, value any) error) er
 
 // podDir is the folder of a pod below a root.
 func podDir(root string, uid types.UID) string { return filepath.Join(root, "pods", string(uid)) }
-
-// logDir is where a pod's logs are.
-func logDir(root, namespace, name string, uid types.UID) string {
-	return filepath.Join(root, namespace+"_"+name+"_"+string(uid))
-}

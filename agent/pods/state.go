@@ -2,7 +2,6 @@ package pods
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -106,11 +105,6 @@ func (p *podState) fact(name string) *status.Container {
 // containerDir is where the root file system of one attempt is.
 func (p *podState) containerDir(id string) string { return filepath.Join(p.data, "c", id) }
 
-// logPath of one attempt of a container.
-func (p *podState) logPath(container string, attempt int) string {
-	return filepath.Join(logDir(p.cfg.LogDir, p.rec.Namespace, p.rec.Name, p.uid), container, fmt.Sprintf("%d.log", attempt))
-}
-
 // applyShimStatus records what the shim reports of one container, and reports whether anything changed.
 func (p *podState) applyShimStatus(s protocol.ContainerStatus) bool {
 	name, f := p.byID(s.ID)
@@ -139,7 +133,7 @@ func (p *podState) recordExit(f *status.Container, ended *corev1.ContainerStateT
 		f.Delay = 0
 	}
 	if f.ID != "" {
-		ended.ContainerID = status.IDPrefix + string(p.uid) + "." + f.ID
+		ended.ContainerID = f.ContainerID(p.uid)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -37,12 +36,11 @@ func (s sweeper) sweep(ctx context.Context, running []types.UID) {
 }
 
 func (s sweeper) sweepLogs(known map[types.UID]bool) error {
-	entries, err := os.ReadDir(s.cfg.LogDir)
-	for _, e := range entries {
-		parts := strings.Split(e.Name(), "_") // as logDir has made it; neither part has such a line
-		if len(parts) == 3 && !known[types.UID(parts[2])] {
-			s.log.Info("logs of a lost pod are removed", "folder", e.Name())
-			err = errors.Join(err, os.RemoveAll(filepath.Join(s.cfg.LogDir, e.Name())))
+	own, err := s.cfg.Paths.OwnLogs()
+	for _, logs := range own {
+		if !known[types.UID(logs.UID)] {
+			s.log.Info("logs of a lost pod are removed", "folder", logs.Dir(""))
+			err = errors.Join(err, logs.Remove())
 		}
 	}
 	return err

@@ -377,14 +377,12 @@ func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gon
 
 // forget removes the pod's last files and ends its worker.
 func (t *terminator) forget() error {
-	logs := ""
 	if t.state.rec.Name != "" {
-		logs = logDir(t.m.cfg.LogDir, t.state.rec.Namespace, t.state.rec.Name, t.state.uid)
-	}
-	for _, dir := range []string{t.state.runs, logs, t.state.data} {
-		if dir == "" {
-			continue
+		if err := t.state.logFiles().Remove(); err != nil {
+			return err
 		}
+	}
+	for _, dir := range []string{t.state.runs, t.state.data} {
 		if err := os.RemoveAll(dir); err != nil {
 			return err
 		}

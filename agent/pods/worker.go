@@ -208,6 +208,7 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	rec.Facts.SetHostIPs(w.m.cfg.NodeIPs.Strings()) // the machine may have another address now
 	w.state.rec = rec
 	w.state.logs.show(rec.Facts.Containers)
+	w.state.restoreLinks()
 	if !rec.Sandbox {
 		return nil
 	}

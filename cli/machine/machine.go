@@ -69,7 +69,7 @@ func (m Machine) find(parse Parser, name, config string) Role {
 	}
 	r := Role{Name: name, PID: p.pid, Present: p.pid != 0 || config != ""}
 	r.Settings, r.Err = parse(name, p.dir, p.args)
-	for _, key := range []string{"data-dir", "run-dir", "agent-config", "resolv-conf", "keyring", "snapshot-dir"} {
+	for _, key := range []string{"data-dir", "run-dir", "kubelet-dir", "log-dir", "agent-config", "resolv-conf", "keyring", "snapshot-dir"} {
 		if path := r.Settings[key]; path != "" && !filepath.IsAbs(path) {
 			r.Settings[key] = filepath.Join(p.dir, path)
 		}

@@ -49,8 +49,10 @@ type Container struct {
 	// Attempt counts restarts; the first attempt is 0.
 	Attempt int `json:"attempt"`
 	// ID is the current attempt's in the shim, empty before the first.
-	ID      string `json:"id,omitempty"`
-	ImageID string `json:"imageID,omitempty"`
+	ID string `json:"id,omitempty"`
+	// HashedID: the API knows the current attempt by HashID. An attempt that v0.1.0 or v0.2.0 has begun keeps its plain ID.
+	HashedID bool   `json:"hashedID,omitempty"`
+	ImageID  string `json:"imageID,omitempty"`
 	// StopSignal asks the container to end; empty means SIGTERM.
 	StopSignal string `json:"stopSignal,omitempty"`
 	// Started is when the current attempt's command began; zero before.

@@ -12,9 +12,6 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// IDPrefix begins a container's ID in the API; the pod's UID and the ID in its shim follow, joined by a dot.
-const IDPrefix = "holt://"
-
 // Time is t as the wire has it: in UTC and whole seconds.
 func Time(t time.Time) metav1.Time { return metav1.NewTime(t.UTC().Truncate(time.Second)) }
 
@@ -125,7 +122,7 @@ func container(pod *corev1.Pod, c *corev1.Container, f *Facts, init bool) corev1
 		out.LastTerminationState.Terminated = last.DeepCopy()
 	}
 	if fact.ID != "" && (fact.Ended != nil || fact.Running()) {
-		out.ContainerID = ContainerID(pod, fact.ID)
+		out.ContainerID = fact.ContainerID(pod.UID)
 	}
 	return out
 }
@@ -148,9 +145,6 @@ func DefaultWaitingReason(pod *corev1.Pod) string {
 func creating(pod *corev1.Pod) *corev1.ContainerStateWaiting {
 	return &corev1.ContainerStateWaiting{Reason: DefaultWaitingReason(pod)}
 }
-
-// ContainerID is how the API names one attempt of a container.
-func ContainerID(pod *corev1.Pod, id string) string { return IDPrefix + string(pod.UID) + "." + id }
 
 func first(pod *corev1.Pod, c *corev1.Container) bool {
 	return pod.Spec.InitContainers[0].Name == c.Name

@@ -1,0 +1,91 @@
+package nodepaths
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+// Mark is the name of the file that tells Holt's folders from a kubelet's.
+const Mark = ".holt"
+
+// Folder describes one of the two folders of Paths.
+type Folder struct {
+	// Flag is the agent's flag that moves the folder, and Users are the programs that look for it.
+	Flag, Users string
+
+	in   func(*Paths) *string
+	mark string // below the folder
+}
+
+// Folders returns the descriptions of Paths.Kubelet and Paths.Logs.
+func Folders() [2]Folder {
+	return [2]Folder{
+		{"kubelet-dir", "CSI drivers and device plug-ins", func(p *Paths) *string { return &p.Kubelet }, Mark},
+		{"log-dir", "log collectors", func(p *Paths) *string { return &p.Logs }, "containers/" + Mark},
+	}
+}
+
+// Of returns the folder's path.
+func (f Folder) Of(p Paths) string { return *f.in(&p) }
+
+// Taken returns an error if a kubelet or another agent uses dir.
+func (f Folder) Taken(dir, dataDir string) error {
+	other := f.claimant(dir)
+	if sameFile(other, dataDir) {
+		return nil
+	}
+	if last, _ := Recorded(other); other != "" && f.Of(last) == dir { // a damaged record claims nothing
+		return fmt.Errorf("the agent of %s uses %s", other, dir)
+	}
+	pods, _ := os.ReadDir(filepath.Join(dir, "pods")) // claim reports a folder that cannot be used
+	switch {
+	case len(pods) > 0:
+		return fmt.Errorf("%s has the pods of another Kubernetes", filepath.Join(dir, "pods"))
+	case f.mark == Mark && hasKubelet(dir):
+		return fmt.Errorf("%s has the files of a kubelet", dir)
+	case dir == DefaultLogs && hasKubelet(DefaultKubelet):
+		return fmt.Errorf("the kubelet of %s writes its logs to %s", DefaultKubelet, dir)
+	}
+	return nil
+}
+
+// HasOwnKubelet reports whether the agent of dataDir has the folder Kubelet for itself.
+func (p Paths) HasOwnKubelet(dataDir string) bool {
+	return sameFile(Folder{mark: Mark}.claimant(p.Kubelet), dataDir) && !hasKubelet(p.Kubelet)
+}
+
+// hasKubelet reports whether a kubelet is installed in dir or has run there. It leaves files that Holt never makes.
+func hasKubelet(dir string) bool {
+	entries, _ := os.ReadDir(dir) // a missing folder has no kubelet
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return slices.Contains([]string{"cpu_manager_state", "config.yaml", "kubeconfig", "kubeadm-flags.env", ".kubelet-keep", "pki"}, e.Name())
+	})
+}
+
+// claimant returns the data folder that the mark in dir names, or the empty text.
+func (f Folder) claimant(dir string) string {
+	data, _ := os.ReadFile(filepath.Join(dir, f.mark)) // a folder without a mark has no claimant
+	return string(data)
+}
+
+func (f Folder) claim(dir, dataDir string) error {
+	if sameFile(f.claimant(dir), dataDir) {
+		return nil
+	}
+	file := filepath.Join(dir, f.mark)
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	return datadir.WriteFile(file, []byte(dataDir))
+}
+
+func sameFile(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}

@@ -1,0 +1,78 @@
+package nodepaths
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// ReleasedLogs is the name in the data folder under which v0.1.0 and v0.2.0 read and write the pods' logs.
+const ReleasedLogs = "logs"
+
+// inheritLogs makes PodLogs and ReleasedLogs one folder. A shim holds its log's folder open, so the folder can be renamed but
+// not copied. Logs on another file system therefore stay there, and are mounted at PodLogs.
+func (p Paths) inheritLogs(dataDir string, last Paths, log *slog.Logger) error {
+	old := filepath.Join(dataDir, ReleasedLogs)
+	if sameFile(old, p.PodLogs()) {
+		return nil
+	}
+	var err error
+	switch target, notLink := os.Readlink(old); {
+	case notLink != nil:
+		err = moveEntries(old, p.PodLogs())
+	case target == last.PodLogs():
+		err = os.Remove(old)
+	default:
+		err = errors.New("it is the administrator's link")
+	}
+	if err == nil {
+		return os.Symlink(p.PodLogs(), old)
+	}
+	log.Info("the pods' logs stay in the data folder, and are mounted for collectors", "folder", old, "at", p.PodLogs(), "error", err)
+	if err := unix.Mount(old, p.PodLogs(), "", unix.MS_BIND, ""); err != nil {
+		return fmt.Errorf("mount %s at %s: %w", old, p.PodLogs(), err)
+	}
+	return nil
+}
+
+// moveEntries moves the content of a folder, and removes the folder. The folder to stays, because collectors may watch it.
+func moveEntries(from, to string) error {
+	entries, err := os.ReadDir(from)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if err := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
+			return err
+		}
+	}
+	return os.Remove(from)
+}
+
+// ReleaseLogs undoes what Open has done to Logs, after the pods' logs are removed. Folders with other files stay.
+func (p Paths) ReleaseLogs(dataDir string) error {
+	old := filepath.Join(dataDir, ReleasedLogs)
+	var err error
+	if target, _ := os.Readlink(old); target == p.PodLogs() { // anything else is no link of Holt's
+		err = os.Remove(old)
+	} else if _, notLink := os.Readlink(p.PodLogs()); notLink != nil && sameFile(old, p.PodLogs()) {
+		err = unmount(p.PodLogs())
+	}
+	if err != nil {
+		return err
+	}
+	_ = unix.Rmdir(p.PodLogs()) // fails unless it is empty
+	if err := os.RemoveAll(filepath.Join(p.ContainerLogs(), Mark)); err != nil {
+		return err
+	}
+	_ = unix.Rmdir(p.ContainerLogs())
+	if p.Logs == (Paths{}).OrBelow(dataDir).Logs {
+		_ = unix.Rmdir(p.Logs)
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package nodepaths
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+)
+
+// share puts dir on a shared mount, so that the node sees what a driver mounts there in its container. Under systemd all
+// mounts are shared already.
+func share(dir string) error {
+	dir, mounts, err := mountsAbove(dir)
+	if err != nil {
+		return err
+	}
+	if len(mounts) > 0 && strings.Contains(mounts[0].Optional, "shared:") {
+		return nil
+	}
+	if len(mounts) == 0 || mounts[0].Mountpoint != dir {
+		if err := unix.Mount(dir, dir, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+			return fmt.Errorf("mount %s on itself: %w", dir, err)
+		}
+	}
+	if err := unix.Mount("", dir, "", unix.MS_SHARED, ""); err != nil {
+		return fmt.Errorf("make the mount %s shared: %w", dir, err)
+	}
+	return nil
+}
+
+// Unshare removes the mount that Open has made of Kubelet. A disk or another folder that is mounted there stays.
+func (p Paths) Unshare() error {
+	dir, mounts, err := mountsAbove(p.Kubelet)
+	if err != nil || len(mounts) < 2 {
+		return err
+	}
+	top, parent := mounts[0], mounts[1]
+	if top.Mountpoint != dir || top.Major != parent.Major || top.Minor != parent.Minor ||
+		top.Root != filepath.Join(parent.Root, strings.TrimPrefix(dir, parent.Mountpoint)) {
+		return nil
+	}
+	return unmount(dir)
+}
+
+func unmount(dir string) error {
+	if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+		return fmt.Errorf("unmount %s: %w", dir, err)
+	}
+	return nil
+}
+
+// mountsAbove returns dir without links, and the mount that has dir, followed by that mount's ancestors.
+func mountsAbove(dir string) (real string, chain []*mountinfo.Info, err error) {
+	if real, err = filepath.EvalSymlinks(dir); err != nil {
+		return "", nil, err
+	}
+	var stat unix.Statx_t
+	if err := unix.Statx(unix.AT_FDCWD, real, 0, unix.STATX_MNT_ID, &stat); err != nil {
+		return "", nil, fmt.Errorf("find the mount of %s: %w", real, err)
+	}
+	all, err := mountinfo.GetMounts(nil)
+	byID := map[int]*mountinfo.Info{}
+	for _, m := range all {
+		byID[m.ID] = m
+	}
+	for m := byID[int(stat.Mnt_id)]; m != nil; m = byID[m.Parent] {
+		chain = append(chain, m)
+		delete(byID, m.ID) // the root can be its own parent
+	}
+	return real, chain, err
+}

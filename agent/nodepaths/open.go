@@ -1,0 +1,96 @@
+package nodepaths
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+// RecordFile is the file in the data folder that names the folders in use.
+const RecordFile = "paths.json"
+
+// Recorded returns the folders that the agent of a data folder uses. They are empty before its first start.
+func Recorded(dataDir string) (p Paths, err error) {
+	file := filepath.Join(dataDir, RecordFile)
+	data, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Paths{}, nil
+	}
+	if err != nil {
+		return Paths{}, err
+	}
+	if err := json.Unmarshal(data, &p); err != nil || !filepath.IsAbs(p.Kubelet) || !filepath.IsAbs(p.Logs) {
+		return Paths{}, fmt.Errorf("%s is damaged: delete it", file)
+	}
+	return p, nil
+}
+
+// Open chooses the node's folders, makes them, and puts Kubelet on a shared mount. All given paths must be absolute.
+// While podsRun, the folders of the last start stay.
+func Open(wanted Paths, dataDir string, podsRun bool, log *slog.Logger) (Paths, error) {
+	last, err := Recorded(dataDir)
+	if err != nil {
+		return Paths{}, err
+	}
+	p := wanted.OrBelow(dataDir)
+	for _, f := range Folders() {
+		if *f.in(&p), err = f.choose(f.Of(p), f.Of(last), dataDir, podsRun, log.With("flag", "--"+f.Flag)); err != nil {
+			return Paths{}, fmt.Errorf("--%s: %w", f.Flag, err)
+		}
+	}
+	for _, dir := range []string{p.Pods(), p.Plugins(), p.PluginRegistry(), p.DevicePlugins(), p.PodResources()} {
+		err = errors.Join(err, os.MkdirAll(dir, 0o750))
+	}
+	if err := errors.Join(err, os.MkdirAll(p.PodLogs(), 0o755)); err != nil {
+		return Paths{}, err
+	}
+	if err := share(p.Kubelet); err != nil {
+		return Paths{}, fmt.Errorf("--kubelet-dir: %w", err)
+	}
+	if err := p.inheritLogs(dataDir, last, log); err != nil {
+		return Paths{}, fmt.Errorf("--log-dir: %w", err)
+	}
+	if p.Kubelet == last.Kubelet && p.Logs == last.Logs {
+		return p, nil
+	}
+	data, err := json.Marshal(p)
+	if err != nil {
+		return Paths{}, err
+	}
+	return p, datadir.WriteFile(filepath.Join(dataDir, RecordFile), data)
+}
+
+// choose claims the wanted folder if it can. Otherwise it takes the last folder, or at the first start a folder below dataDir.
+func (f Folder) choose(wanted, last, dataDir string, podsRun bool, log *slog.Logger) (dir string, err error) {
+	own := f.Of(Paths{}.OrBelow(dataDir))
+	if wanted == last {
+		return wanted, f.claim(wanted, dataDir)
+	}
+	if wanted != own {
+		err = f.Taken(wanted, dataDir)
+	}
+	if err == nil && last != "" && podsRun {
+		log.Warn("the folder changes at the next reboot, because pods use the present folder", "present", last, "next", wanted)
+		return last, f.claim(last, dataDir)
+	}
+	if err == nil {
+		err = f.claim(wanted, dataDir)
+	}
+	if err != nil {
+		dir = cmp.Or(last, own)
+		log.Warn(f.Users+" will not find this node's files at the usual path; free the folder and reboot, or give them the folder in use",
+			"using", dir, "error", err)
+		return dir, f.claim(dir, dataDir)
+	}
+	if last != "" {
+		log.Warn("the folder has changed; delete Holt's files in the former folder by hand", "former", last, "using", wanted)
+	}
+	return wanted, nil
+}
