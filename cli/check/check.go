@@ -68,6 +68,7 @@ var topics = []struct {
 	{"clock", false, clock, "synchronized"},
 	{"cpu", false, cpu, "no sign of starvation"},
 	{"disk", false, disks, "has room"},
+	{"folders", true, nodeFolders, "drivers and log collectors find theirs"},
 	{"network", false, routes, "no conflict of addresses or routes"},
 	{"latency", false, latency, "no open connection to a server is slow"},
 	{"ports", false, freePorts, "no other program has Holt's ports"},

@@ -1,6 +1,8 @@
 package check
 
 import (
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -8,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -112,5 +115,24 @@ func TestMalformedAddressesFail(t *testing.T) {
 		if configuration(c); c.findings[0].Level != Failure || !strings.Contains(c.findings[0].Message, key) {
 			t.Errorf("%s: got %+v", key, c.findings)
 		}
+	}
+}
+
+func TestFoldersOfAKubelet(t *testing.T) {
+	dir := t.TempDir()
+	m := testMachine("")
+	m.Agent.Settings = map[string]string{"data-dir": dir + "/data", "kubelet-dir": dir + "/kubelet", "log-dir": dir + "/log"}
+	findings := func() string {
+		c := &checker{machine: m}
+		nodeFolders(c)
+		return fmt.Sprint(c.findings)
+	}
+	if got := findings(); got != "[]" {
+		t.Errorf("a fresh machine has the findings %s", got)
+	}
+	testkit.Must(t, os.MkdirAll(dir+"/kubelet/pki", 0o755))
+	testkit.Must(t, os.MkdirAll(dir+"/log/pods/a_b_c", 0o755))
+	if got := findings(); !strings.Contains(got, "--kubelet-dir") || !strings.Contains(got, "--log-dir") {
+		t.Errorf("a machine with a kubelet has the findings %s", got)
 	}
 }

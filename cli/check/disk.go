@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
@@ -49,6 +51,35 @@ func disks(c *checker) {
 		default:
 			c.add(OK, fmt.Sprintf("a sync in %s takes up to %s", dir, took), "")
 		}
+	}
+}
+
+// nodeFolders checks the folders that drivers and log collectors expect.
+func nodeFolders(c *checker) {
+	settings, dataDir := c.machine.Agent.Settings, c.machine.Agent.Path("")
+	if dataDir == "" {
+		return
+	}
+	wanted := nodepaths.Paths{Kubelet: settings["kubelet-dir"], Logs: settings["log-dir"]}.ForCgroup(settings["cgroup-root"]).OrBelow(dataDir)
+	used, err := nodepaths.Recorded(dataDir)
+	if err != nil {
+		c.add(Failure, err.Error(), "the agent writes the file again")
+	}
+	for _, f := range nodepaths.Folders() {
+		dir := filepath.Clean(f.Of(wanted))
+		if f.Of(used) == dir {
+			continue
+		}
+		if err := f.Taken(dir, dataDir); err != nil {
+			c.add(Warning, fmt.Sprintf("%v, so %s will not find Holt's files there", err, f.Users),
+				"uninstall the other Kubernetes and reboot; or set --"+f.Flag+", and give them that folder")
+		} else if f.Of(used) != "" {
+			c.add(Warning, fmt.Sprintf("the agent uses %s instead of %s", f.Of(used), dir), "reboot: --"+f.Flag+" applies when no pod runs")
+		}
+	}
+	var stat unix.Statfs_t
+	if logs := cmp.Or(used.Logs, wanted.Logs); unix.Statfs(logs, &stat) == nil && stat.Type == unix.TMPFS_MAGIC {
+		c.add(Warning, logs+" is in memory, and each container may write 50 MiB of logs", "give the agent a --log-dir on a disk")
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/kernel"
@@ -22,7 +23,8 @@ var (
 	runContent   = []string{"pods", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
 	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "logs/*_*_*", "bin/holt-shim*",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
-		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure", "lock"}
+		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",
+		nodepaths.RecordFile, "lock"}
 	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", keyringFile, "gossip.key",
 		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
 )
@@ -53,9 +55,9 @@ func tryLock(r machine.Role) error {
 }
 
 func planFolders(p *plan, m machine.Machine, claims map[string]string) error {
-	var err error
+	taken, err := planNodePaths(p, m.Agent)
 	if run := m.Agent.Settings["run-dir"]; isFile(filepath.Join(run, "boot")) || isFile(filepath.Join(run, kernel.ForwardingFile)) {
-		err = planFolder(p, "Delete the agent's run folder", run, runContent, nil)
+		err = errors.Join(err, planFolder(p, "Delete the agent's run folder", folder{dir: run, content: runContent}, nil))
 	}
 	for _, r := range []machine.Role{m.Agent, m.Server} {
 		content := agentContent
@@ -65,7 +67,7 @@ func planFolders(p *plan, m machine.Machine, claims map[string]string) error {
 		if !isFile(r.Path("lock")) { // Holt makes this file first, so the folder's content is not Holt's
 			content = nil
 		}
-		err = errors.Join(err, planFolder(p, "Delete the "+r.Name+"'s data", r.Path(""), content, claims))
+		err = errors.Join(err, planFolder(p, "Delete the "+r.Name+"'s data", folder{dir: r.Path(""), content: content, others: taken}, claims))
 	}
 	for _, key := range []string{"keyring", "snapshot-dir", "audit-log-path"} {
 		if path := m.Server.Settings[key]; machine.Exists(path) && !within(m.Server.Path(""), path) {
@@ -80,19 +82,19 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-func planFolder(p *plan, title, dir string, content []string, claims map[string]string) error {
-	if dir == "" {
+func planFolder(p *plan, title string, f folder, claims map[string]string) error {
+	if f.dir == "" {
 		return nil
 	}
-	_, noLink := os.Readlink(filepath.Clean(dir))
-	dir, err := filepath.EvalSymlinks(dir)
+	_, noLink := os.Readlink(filepath.Clean(f.dir))
+	dir, err := filepath.EvalSymlinks(f.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	f := folder{dir: dir, content: content, linked: noLink == nil}
+	f.dir, f.linked = dir, noLink == nil
 	found, err := f.survey()
 	if err != nil {
 		return err

@@ -2,15 +2,17 @@ package reset
 
 import (
 	"io"
-	"os"
+	"log/slog"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/kernel"
@@ -31,14 +33,8 @@ func shell(t *testing.T, dir, script string) string {
 }
 
 func TestForeignDataStays(t *testing.T) {
-	testkit.RequireRoot(t)
-	const dirEnv = "HOLT_TEST_RESET_DIR"
-	dir := os.Getenv(dirEnv)
-	if dir == "" {
-		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^"+t.Name()+"$")
-		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), dirEnv+"="+t.TempDir()), t.Output(), t.Output()
-		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-		testkit.Must(t, cmd.Run())
+	dir, inside := nstest.OwnMounts(t)
+	if !inside {
 		return
 	}
 	const state = `find . | sort; grep -F "$PWD" /proc/self/mounts`
@@ -62,6 +58,56 @@ func TestForeignDataStays(t *testing.T) {
 		testkit.Must(t, p.carryOut(t.Context(), Options{In: strings.NewReader("yes\r\n"), Out: io.Discard}, ""))
 		if diff := cmp.Diff(before, shell(t, dir, state)); diff != "" {
 			t.Fatalf("(-before +after):\n%s", diff)
+		}
+	}
+}
+
+func TestOnlyHoltsPartOfTheUsualFoldersGoes(t *testing.T) {
+	dir, inside := nstest.OwnMounts(t)
+	if !inside {
+		return
+	}
+	const state = `find . | sort; grep -F "$PWD/" /proc/self/mounts || true`
+	const kubeletComes = `mkdir -p kubelet/pods/9/disk kubelet/plugins_registry kubelet/plugins/kubernetes.io log/pods/a_b_9 log/containers
+		touch kubelet/config.yaml kubelet/plugins_registry/k.sock; mount --bind ../server kubelet/pods/9/disk
+		ln -s ../pods/a_b_9/c/0.log log/containers/b_a_c-9.log`
+	shell(t, dir, "mkdir server; touch server/data")
+	for name, c := range map[string]struct{ before, later, stays string }{
+		"alone":          {},
+		"beside-kubelet": {before: kubeletComes},
+		"kubelet-comes":  {later: kubeletComes, stays: "kubelet/pods/9/disk/data kubelet/plugins_registry/k.sock log/pods/a_b_9"},
+		"driver-data":    {later: "mkdir kubelet/plugins/driver; touch kubelet/plugins/driver/data", stays: "kubelet/plugins/driver/data"},
+		"kubelet-disk":   {before: "mkdir kubelet; mount -t tmpfs none kubelet"},
+		"linked":         {before: "mkdir disk; ln -s disk kubelet"},
+		"log-disk":       {before: "mount -t tmpfs none log", later: "mkdir data/logs/a_old_2"},
+	} {
+		root := filepath.Join(dir, name)
+		shell(t, dir, "mkdir -p "+name+"/log")
+		before := shell(t, root, c.before+"\n"+state)
+		shell(t, root, "mkdir -p data/pods/1 data/logs/a_b_1; touch data/lock")
+		paths, err := nodepaths.Open(nodepaths.Paths{Kubelet: root + "/kubelet", Logs: root + "/log"}, root+"/data", false, slog.New(slog.DiscardHandler))
+		testkit.Must(t, err)
+		testkit.Must(t, nodepaths.PodLog{Paths: paths, Namespace: "a", Name: "b", UID: "1"}.Link("c", 0, "1"))
+		mounts := "pods/1/volumes/nfs"
+		if c.later != kubeletComes {
+			mounts += " plugins/kubernetes.io/csi/x"
+		}
+		shell(t, paths.Kubelet, "for d in "+mounts+"; do mkdir -p $d; mount --bind '"+dir+"/server' $d; done")
+		shell(t, root, c.later)
+
+		m := machine.Machine{Agent: machine.Role{Name: machine.Agent, Settings: map[string]string{"data-dir": root + "/data"}}}
+		var p plan
+		testkit.Must(t, planFolders(&p, m, nil))
+		testkit.Must(t, p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
+		after := shell(t, root, "ls ../server/data "+c.stays+" >/dev/null; "+state)
+		if diff := cmp.Diff(before, after); diff != "" && c.stays == "" {
+			t.Errorf("%s (-before +after):\n%s", name, diff)
+		}
+		if left := regexp.MustCompile(`(?m)^\./data|pods/1|a_b_1|c-1|\.holt`).FindString(after); left != "" {
+			t.Errorf("%s: %s is left:\n%s", name, left, after)
+		}
+		if c.stays == "" && len(p.kept) > 0 {
+			t.Errorf("%s: the plan keeps %q", name, p.kept)
 		}
 	}
 }
@@ -111,7 +157,7 @@ func TestALinkedDataFolderStaysUsable(t *testing.T) {
 	shell(t, dir, "mkdir -p disk/raft; touch disk/lock; ln -s disk link")
 	for steps := 1; steps >= 0; steps-- {
 		var p plan
-		testkit.Must(t, planFolder(&p, "", dir+"/link", serverContent, nil))
+		testkit.Must(t, planFolder(&p, "", folder{dir: dir + "/link", content: serverContent}, nil))
 		testkit.Must(t, p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
 		if got := shell(t, dir, "find . | sort"); got != ".\n./disk\n./link\n" || len(p.steps) != steps {
 			t.Fatalf("left after %d steps:\n%s", len(p.steps), got)

@@ -1,12 +1,14 @@
 package reset
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
@@ -16,7 +18,10 @@ import (
 type folder struct {
 	dir     string
 	content []string
-	linked  bool // a link leads to dir, and would dangle without it
+	linked  bool     // a link leads to dir, and would dangle without it
+	others  []string // paths that other steps remove
+	// unshare, unless it is nil, removes Holt's mount of dir itself.
+	unshare func() error
 }
 
 // survey sorts a folder's entries. Mounts are absolute paths, and the others are relative to the folder.
@@ -40,8 +45,15 @@ func (f folder) rank(name string) int {
 	return slices.IndexFunc(f.content, func(pattern string) bool { return matches(pattern, name) })
 }
 
+// isPodMount reports whether a mount lies in a folder of pods or of their staged volumes.
 func (f folder) isPodMount(path string) bool {
-	return slices.Contains(f.content, "pods") && within(filepath.Join(f.dir, "pods"), filepath.Dir(path))
+	return slices.ContainsFunc(f.content, func(pattern string) bool {
+		return (within("pods", pattern) || pattern == stagedVolumes) && within(filepath.Join(f.dir, pattern), filepath.Dir(path))
+	})
+}
+
+func (f folder) leftToOthers(path string) bool {
+	return slices.ContainsFunc(f.others, func(other string) bool { return within(other, path) })
 }
 
 func (f folder) survey() (survey, error) {
@@ -49,12 +61,12 @@ func (f folder) survey() (survey, error) {
 	if err != nil {
 		return survey{}, err
 	}
-	s := survey{mounts: slices.DeleteFunc(mounts, f.isPodMount)}
+	s := survey{mounts: slices.DeleteFunc(slices.DeleteFunc(mounts, f.isPodMount), f.leftToOthers)}
 	err = fs.WalkDir(os.DirFS(f.dir), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil || name == ".":
 			return err
-		case slices.Contains(s.mounts, filepath.Join(f.dir, name)):
+		case slices.Contains(s.mounts, filepath.Join(f.dir, name)), f.leftToOthers(filepath.Join(f.dir, name)):
 		case f.rank(name) >= 0:
 			s.own = append(s.own, name)
 		case d.IsDir() && slices.ContainsFunc(f.content, func(pattern string) bool { return strings.HasPrefix(pattern, name+"/") }):
@@ -84,6 +96,11 @@ func (f folder) remove() error {
 	if err != nil {
 		return err
 	}
+	if f.unshare != nil && len(s.mounts) == 0 {
+		if err := f.unshare(); err != nil {
+			return err
+		}
+	}
 	for _, name := range s.own {
 		if err := removeAround(filepath.Join(f.dir, name), s.mounts); err != nil {
 			return err
@@ -105,14 +122,33 @@ func (f folder) unmountPods() error {
 		if err != nil || i < 0 {
 			return err
 		}
-		// The copy of a shared mount would pass the unmounting of its children on to the original.
-		if err = unix.Mount("", mounts[i], "", unix.MS_PRIVATE|unix.MS_REC, ""); err == nil {
-			err = unix.Unmount(mounts[i], unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
-		}
-		if err != nil {
+		if err := detach(mounts[i]); err != nil {
 			return fmt.Errorf("unmount %s: %w", mounts[i], err)
 		}
 	}
+}
+
+// detach unmounts a tree of mounts. The kernel takes the tree away at once, but the call then waits for a dead NFS server.
+func detach(dir string) error {
+	done := make(chan error, 1)
+	go func() {
+		// The copy of a shared mount would pass the unmounting of its children on to the original.
+		err := unix.Mount("", dir, "", unix.MS_PRIVATE|unix.MS_REC, "")
+		if err == nil {
+			err = unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		}
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(5 * time.Second):
+	}
+	mounts, err := mountsBelow(filepath.Dir(dir))
+	if slices.Contains(mounts, dir) {
+		return errors.New("its file system does not answer")
+	}
+	return err
 }
 
 // mountsBelow returns the mount points below dir, parents first.

@@ -45,7 +45,7 @@ func planUninstall(p *plan) error {
 	}
 	for _, dir := range temporary {
 		if info, err := os.Lstat(dir); err == nil && info.IsDir() {
-			if err := planFolder(p, "Delete temporary files", dir, []string{"*"}, nil); err != nil {
+			if err := planFolder(p, "Delete temporary files", folder{dir: dir, content: []string{"*"}}, nil); err != nil {
 				return err
 			}
 		}

@@ -1,0 +1,74 @@
+package reset
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/holt-project/holt/agent/nodepaths"
+	"github.com/holt-project/holt/cli/machine"
+)
+
+// stagedVolumes is the part of the kubelet folder in which drivers mount a volume once for all pods.
+const stagedVolumes = "plugins/kubernetes.io"
+
+// planNodePaths adds the removal of Holt's part of /var/lib/kubelet and /var/log. It returns the paths in the data folder that
+// it takes care of. Its steps need the data folder, so they come first.
+func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
+	dataDir := agent.Path("")
+	if !isFile(agent.Path("lock")) {
+		return nil, nil
+	}
+	paths, err := nodepaths.Recorded(dataDir)
+	if err != nil || paths.Kubelet == "" {
+		return nil, err
+	}
+	if err := planKubelet(p, paths, dataDir); err != nil {
+		return nil, err
+	}
+	p.add("Delete the logs of Holt's pods", []string{paths.PodLogs(), paths.ContainerLogs()},
+		func(context.Context) error { return removeLogs(paths, dataDir) })
+	real, err := filepath.EvalSymlinks(dataDir)
+	own := nodepaths.Paths{}.OrBelow(dataDir)
+	for _, f := range nodepaths.Folders() {
+		if f.Of(paths) == f.Of(own) {
+			taken = append(taken, f.Of(nodepaths.Paths{}.OrBelow(real)))
+		}
+	}
+	if target, _ := os.Readlink(agent.Path(nodepaths.ReleasedLogs)); target == paths.PodLogs() { // a folder has no target
+		taken = append(taken, filepath.Join(real, nodepaths.ReleasedLogs))
+	}
+	return taken, err
+}
+
+func planKubelet(p *plan, paths nodepaths.Paths, dataDir string) error {
+	const title = "Unmount and delete the pods' volumes, without the data on disks and servers"
+	f := folder{dir: paths.Kubelet}
+	if paths.HasOwnKubelet(dataDir) {
+		f.content = []string{"pods", stagedVolumes, "plugins_registry", "device-plugins", "pod-resources", "cdi", nodepaths.Mark}
+		f.unshare = paths.Unshare
+		return planFolder(p, title, f, nil)
+	}
+	// A kubelet has come since, and shares the folders and the mount.
+	pods, err := os.ReadDir(filepath.Join(dataDir, "pods"))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	for _, pod := range pods {
+		f.content = append(f.content, "pods/"+pod.Name())
+	}
+	f.content = append(f.content, nodepaths.Mark)
+	return planFolder(p, title, f, nil)
+}
+
+func removeLogs(paths nodepaths.Paths, dataDir string) error {
+	own, err := paths.OwnLogs()
+	for _, logs := range own {
+		err = errors.Join(err, logs.Remove())
+	}
+	if err != nil {
+		return err
+	}
+	return paths.ReleaseLogs(dataDir)
+}
