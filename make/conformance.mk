@@ -26,6 +26,17 @@ suite-aggregator:
 	@[ -x $(SUITE)/sample-apiserver ] || nice -n 5 go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w$(KUBERNETES_VERSION)' \
 		-o $(SUITE)/sample-apiserver k8s.io/sample-apiserver
 
+# The programs of the suite's tests of storage and devices. The real side containers take minutes, and are built once.
+suite-storage: csi
+	$(call install,xfsprogs)
+	install -C -D bin/csi $(SUITE)/csi
+	go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w' -o $(SUITE)/ ./hostpathplugin k8s.io/kubernetes/test/images/sample-device-plugin
+	@[ ! -d $(SUITE)/snapshot-crds ] || exit 0; \
+	cd e2e/programs/sidecars; \
+	nice -n 5 go build -ldflags '-s -w' -o $(SUITE)/ tool; \
+	client=$$(go list -m -f '{{.Dir}}' github.com/kubernetes-csi/external-snapshotter/client/v8); \
+	install -D -m 644 -t $(SUITE)/snapshot-crds "$$client"/config/crd/snapshot.*.yaml
+
 conformance: build images kubectl test-packages suite $(if $(filter e2e/conformance/kubernetes/run/quick.txt,$(LIST)),,suite-aggregator) ## Kubernetes' tests that match FOCUS='regexp' or that the file LIST names
 	go run ./e2e/conformance/kubernetes/run -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL)) \
 		$(if $(filter e2e/conformance/kubernetes/run/services.txt,$(LIST)),-like-cloud)

@@ -133,11 +133,24 @@ func recipes(suite string) (map[string]recipe, error) {
 		},
 	}
 	// These programs are optional, because make test runs the suite without them.
-	for name, as := range map[string]string{"etcd": "/usr/local/bin/etcd", "sample-apiserver": "/sample-apiserver"} {
-		if _, err := os.Stat(filepath.Join(suite, name)); err == nil {
-			all[name] = recipe{
-				config: ociv1.ImageConfig{Env: environment, Entrypoint: []string{as}},
-				layers: []ociarchive.Layer{program(name, as, 0o755)},
+	for repository, optional := range map[string]struct {
+		name, as string
+		base     []ociarchive.Layer
+	}{
+		"etcd":                      {name: "etcd", as: "/usr/local/bin/etcd"},
+		"sample-apiserver":          {name: "sample-apiserver", as: "/sample-apiserver"},
+		"sample-device-plugin":      {name: "sample-device-plugin", as: "/sampledeviceplugin", base: []ociarchive.Layer{base}},
+		"hostpathplugin":            {name: "hostpathplugin", as: "/hostpathplugin", base: []ociarchive.Layer{base}},
+		"csi-attacher":              {name: "csi", as: "/csi-attacher"},
+		"csi-node-driver-registrar": {name: "csi", as: "/csi-node-driver-registrar"},
+		"csi-provisioner":           {name: "csi-provisioner", as: "/csi-provisioner"},
+		"csi-resizer":               {name: "csi-resizer", as: "/csi-resizer"},
+		"csi-snapshotter":           {name: "csi-snapshotter", as: "/csi-snapshotter"},
+	} {
+		if _, err := os.Stat(filepath.Join(suite, optional.name)); err == nil {
+			all[repository] = recipe{
+				config: ociv1.ImageConfig{Env: environment, Entrypoint: []string{optional.as}},
+				layers: append(optional.base, program(optional.name, optional.as, 0o755)),
 			}
 		}
 	}

@@ -1,0 +1,3 @@
+// Package socket serves and calls gRPC on Unix sockets.
+// An address is a path, with or without unix:// in front.
+package socket
