@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -33,7 +34,8 @@ func TestUpgrade(t *testing.T) {
 	c := u.cluster
 	testkit.Must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade.yaml")
-	lives := harness.Lives(u.checkWorkloads())
+	pods := u.checkWorkloads()
+	lives, logs := harness.Lives(pods), u.awaitLogs(pods, nil)
 	ids := u.memberIDs(0)
 	stopWriting := u.startWriting()
 
@@ -60,6 +62,7 @@ func TestUpgrade(t *testing.T) {
 	t.Logf("%d writes", len(acked))
 	checkWritten(t, c, upgradeNamespace, acked)
 	checkSameLives(t, c, upgradeNamespace, "", lives)
+	u.checkLogLinks(pods, u.awaitLogs(pods, logs))
 
 	if out := kubectl(t, c, "get", "crd", "-o", "name"); out != "" {
 		t.Errorf("the upgrade has added definitions, so the servers cannot go back: %s", out)
@@ -67,7 +70,15 @@ func TestUpgrade(t *testing.T) {
 
 	// The new agents stop the pods of the old shims, and start their replacements.
 	kubectl(t, c, "delete", "pods", "--all", "-n", upgradeNamespace, "--timeout=90s")
-	u.checkWorkloads()
+	pods = u.checkWorkloads()
+	logs = u.awaitLogs(pods, nil)
+	u.checkLogLinks(pods, logs)
+
+	// After a rollback, the release's agent finds the logs of the new pods.
+	u.install(releasedBinary(t, "v0.1.0"))
+	testkit.Must(t, c.Local.Stop(within(t, bound), "agent-1"))
+	testkit.Must(t, c.Local.Start(within(t, bound), "agent-1"))
+	u.awaitLogs(pods, logs)
 	_, err := c.AwaitSameState(within(t, bound))
 	testkit.Must(t, err)
 }
@@ -282,4 +293,47 @@ func (u *upgrade) checkWorkloads() []corev1.Pod {
 		testkit.Must(t, err)
 	}
 	return pods
+}
+
+// awaitLogs waits until the log of each pod of the DaemonSet has grown beyond its earlier text. It returns the logs by pod.
+func (u *upgrade) awaitLogs(pods []corev1.Pod, earlier map[string]string) map[string]string {
+	u.t.Helper()
+	logs := map[string]string{}
+	for _, pod := range pods {
+		if pod.Labels["app"] != "shell" {
+			continue
+		}
+		var first string
+		u.await("the log of "+pod.Name+" grows", func(ctx context.Context) error {
+			log, err := u.cluster.Kubectl(ctx, "logs", "-n", upgradeNamespace, pod.Name)
+			if err != nil {
+				return err
+			}
+			if first = cmp.Or(first, log); log == first || !strings.HasPrefix(log, earlier[pod.Name]) {
+				return fmt.Errorf("it was %q and is %q", earlier[pod.Name], log)
+			}
+			logs[pod.Name] = log
+			return nil
+		})
+	}
+	return logs
+}
+
+// checkLogLinks checks that collectors find the logs, and no logs of earlier pods.
+func (u *upgrade) checkLogLinks(pods []corev1.Pod, logs map[string]string) {
+	u.t.Helper()
+	for _, pod := range pods {
+		line, _, found := strings.Cut(logs[pod.Name], "\n")
+		if !found {
+			continue
+		}
+		pattern := "log/containers/shell-*_" + upgradeNamespace + "_shell-" + strings.Repeat("[0-9a-f]", 64) + ".log"
+		links, _ := filepath.Glob(filepath.Join(u.cluster.Local.DataDir(pod.Spec.NodeName), pattern))
+		if len(links) != 1 {
+			u.t.Fatalf("%s has the links %q", pod.Name, links)
+		}
+		if text, err := os.ReadFile(links[0]); !strings.Contains(string(text), " stdout F "+line) {
+			u.t.Errorf("%s lacks the line %q: %v", links[0], line, err)
+		}
+	}
 }

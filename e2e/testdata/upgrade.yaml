@@ -45,4 +45,4 @@ spec:
       containers:
       - name: shell
         image: holt.local/toolbox:1
-        command: [/bin/toolbox, sleep, "3600"]
+        command: [/bin/toolbox, tick, 200ms]
