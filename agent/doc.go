@@ -12,7 +12,8 @@
 // agent.go has the list. Each constructor takes the earlier parts that it needs, and returns its own part.
 //
 //  1. Lock the data folder, and take the previous agent's sockets before a child process can inherit them.
-//  2. Read the node's certificate, or join the cluster. Start gossip and the renewal of the certificate.
+//  2. Read the node's certificate, or join the cluster. Open the folders for drivers and log collectors. Start gossip and
+//     the renewal of the certificate.
 //  3. Register the Node, which gives the pod subnet. A node that was registered before goes on after 3 s without a server.
 //  4. Make the enforcer of NetworkPolicies, and start the caches. No later step waits for them.
 //  5. Open the image store, set up the network, and start the proxy. Inherited TCP connections go on from here.
