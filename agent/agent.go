@@ -72,7 +72,12 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	if err := loadStaticPods(cfg, desired.static); err != nil {
 		return err
 	}
-	workloads, err := newWorkloads(cfg, self, pool, cluster, desired, images, traffic)
+	drivers, err := newDrivers(cfg, cluster, desired)
+	if err != nil {
+		return err
+	}
+	registered.config.Advertise = drivers.devices.Plugins.Advertise
+	workloads, err := newWorkloads(cfg, self, pool, cluster, desired, images, traffic, drivers)
 	if err != nil {
 		return err
 	}
@@ -94,6 +99,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	traffic.start(t, cluster, desired, sites.Ready())
 	followServers(t, cfg, self, pool, cluster.feed)
 	startAnnouncer(t, cfg, cluster)
+	drivers.start(t)
 	workloads.start(t, cfg.RunDir, cluster, desired)
 	t.start(sites.Run)
 	readyWithSites(t, cfg, sites)

@@ -55,14 +55,15 @@ type wakeups struct {
 	mirrors    signal // the pods of the API, Nodes, and the end of the first lists
 	peers      signal // Nodes
 	subnet     signal // Nodes
-	nodeStatus signal // Nodes, and the node's health
+	nodeStatus signal // Nodes, the node's health, and device plug-ins
 	volumes    signal // this node's local volumes
+	devices    signal // device plug-ins and DRA drivers
 	hostPorts  signal // the desired pods, their addresses, and the service ranges
 }
 
 // newCluster makes the caches. They are empty until start.
 func newCluster(cfg *Config, api *client.Client) *cluster {
-	wake := wakeups{newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal()}
+	wake := wakeups{newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal()}
 	name, log := cfg.Name, cfg.Log
 	c := &cluster{
 		API: volume.NewAPI(api, name, cfg.data("volumes")),

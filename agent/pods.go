@@ -34,7 +34,7 @@ type workloads struct {
 // the fence renews them through the manager. The manager asks health to admit a pod, and health ends pods through the manager.
 // The closures that close the cycles are not called before start.
 func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster, desired *desired, images *image.Store,
-	traffic *traffic) (*workloads, error) {
+	traffic *traffic, drivers *drivers) (*workloads, error) {
 	config, err := podsConfig(cfg, self)
 	if err != nil {
 		return nil, err
@@ -51,6 +51,7 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 		RuntimeHandler: cluster.RuntimeHandler, Certificates: cluster.API, Node: nodeSource{cluster},
 		Images: image.Importing{Store: images, Folder: cfg.ImportDir}, Users: images,
 		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit,
+		Devices: drivers.devices, DeviceHolders: drivers.devices.Holders(),
 	}, cfg.Log)
 	health, err = newHealth(cfg, cluster, desired, manager, images, traffic)
 	return &workloads{manager, permits, health}, err
@@ -64,6 +65,7 @@ func (w *workloads) start(t *tasks, runDir string, cluster *cluster, desired *de
 			cluster.wake.hostPorts.raise()
 		})
 	})
+	t.start(func(ctx context.Context) { onChange(ctx, cluster.wake.devices, 0, w.pods.DevicesChanged) })
 	t.startVital("pod manager", w.pods.Run)
 	t.startVital("shutdown socket", func(ctx context.Context) error { return w.health.shutdown.Serve(ctx, runDir) })
 	desired.start(t)

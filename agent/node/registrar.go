@@ -40,6 +40,8 @@ type Config struct {
 	Allocatable func(capacity corev1.ResourceList) corev1.ResourceList
 	// Health is how the node is; nil means well.
 	Health func() Health
+	// Advertise sets the extended resources of device plug-ins in a status; nil means none.
+	Advertise func(*corev1.NodeStatus)
 }
 
 // API holds the registrar's calls to the cluster. *client.Client implements it through Via.
@@ -175,7 +177,6 @@ func (r *Registrar) differs(n *corev1.Node, images []corev1.ContainerImage) bool
 		r.log.Warn("the node's status cannot be told", "error", err)
 		return false
 	}
-	keepExtended(&next.Status, &n.Status)
 	return !equality.Semantic.DeepEqual(n.Status, next.Status)
 }
 
@@ -189,7 +190,6 @@ func (r *Registrar) report(ctx context.Context, images []corev1.ContainerImage) 
 	if err := r.fill(n, images); err != nil {
 		return err
 	}
-	keepExtended(&n.Status, was)
 	if equality.Semantic.DeepEqual(*was, n.Status) {
 		return nil // the cache is behind
 	}
@@ -203,7 +203,10 @@ func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 		return err
 	}
 	s := &n.Status
-	s.Capacity, s.Allocatable = capacity, r.cfg.Allocatable(capacity)
+	s.Capacity, s.Allocatable = withExtended(capacity, s.Capacity), withExtended(r.cfg.Allocatable(capacity), s.Allocatable)
+	if r.cfg.Advertise != nil {
+		r.cfg.Advertise(s)
+	}
 	s.Addresses = nil
 	for _, ip := range r.cfg.IPs {
 		s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ip.String()})

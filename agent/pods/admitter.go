@@ -117,7 +117,7 @@ func (a *admitter) withQueue(pod *corev1.Pod, node *corev1.Node, set podSet) pod
 			break
 		}
 		if _, decided := a.decided[other.UID]; !decided {
-			set.add(other, podrules.Requests(other))
+			set.add(other, nodeRequests(other))
 		}
 	}
 	return set
@@ -142,7 +142,7 @@ func admissionOrder(a, b *corev1.Pod) int {
 func (a *admitter) check(pod *corev1.Pod, node *corev1.Node, others podSet) *fit.Rejection {
 	var room, affinity, taints *fit.Rejection
 	if !oci.Critical(pod) {
-		room = fit.Resources(podrules.Requests(pod), others.requests, a.allocatableOf(node))
+		room = fit.Resources(nodeRequests(pod), others.requests, a.allocatableOf(node))
 	}
 	if node != nil {
 		affinity, taints = fit.Affinity(pod, node), fit.Taints(pod, node)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/nodepaths"
@@ -83,6 +84,9 @@ type Parts struct {
 	Admit func(*corev1.Pod) (reason, message string)
 	// Permits is asked before a pod's sandbox is made. Nil permits everything.
 	Permits Permits
+	// Devices may be nil. DeviceHolders are the pods that have its devices at the start; their folders may be lost.
+	Devices       Devices
+	DeviceHolders []types.UID
 	// Synced is closed when Sources has all that is desired. Before, pods that it does not have are left as they are.
 	// Nil means at once.
 	Synced <-chan struct{}

@@ -49,13 +49,17 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	if err != nil {
 		return request, creation, err
 	}
+	devices, err := s.state.devicesOf(ctx, pod, c)
+	if err != nil {
+		return request, config, err
+	}
 	shm := s.box.files.shm()
 	if pod.Spec.HostIPC {
 		shm = "/dev/shm"
 	}
 	spec, err := oci.Spec(oci.Container{
 		Pod: pod, Container: c, Image: img.Config, Rootfs: rootfs, User: user, Env: env, Hostname: hostname(pod),
-		Shm: shm, Mounts: append(declared, mounts...), Capacity: s.m.cfg.Capacity,
+		Shm: shm, Mounts: append(declared, mounts...), Devices: devices, Capacity: s.m.cfg.Capacity,
 		OOMFloor: s.m.oomFloor, Capabilities: s.m.capabilities, Profiles: s.m.cfg.SeccompDir, HugePages: s.m.pages, AppArmor: s.m.appArmor,
 		NoSeccomp: s.m.cfg.NoSeccomp,
 	})

@@ -43,6 +43,11 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 	if err != nil {
 		return 0, err
 	}
+	if s.box.shim == nil {
+		if err := s.state.prepareDevices(ctx, pod); err != nil {
+			return 0, err
+		}
+	}
 	if err := s.box.up(ctx, pod); err != nil {
 		return 0, s.box.failed(err)
 	}

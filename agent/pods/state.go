@@ -22,6 +22,7 @@ import (
 type podState struct {
 	cfg     *Config
 	cluster Cluster
+	devices Devices // may be nil
 	uid     types.UID
 	data    string // folder on the disk
 	runs    string // the shim's folder

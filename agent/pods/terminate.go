@@ -308,6 +308,9 @@ func (t *terminator) release(ctx context.Context) error {
 		}
 	}
 	failpoint.Here(failpoint.Detached)
+	if err := t.state.releaseDevices(ctx); err != nil { // before the volumes, which may hang
+		return err
+	}
 	if err := t.releaseDisk(); err != nil {
 		return err
 	}

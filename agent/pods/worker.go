@@ -46,7 +46,8 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 		log = log.With("pod", pod.Namespace+"/"+pod.Name)
 	}
 	state := &podState{
-		cfg: &m.cfg, cluster: m.parts.Cluster, uid: uid, data: podDir(m.cfg.DataDir, uid), runs: podDir(m.cfg.RunDir, uid),
+		cfg: &m.cfg, cluster: m.parts.Cluster, devices: m.parts.Devices, uid: uid,
+		data: podDir(m.cfg.DataDir, uid), runs: podDir(m.cfg.RunDir, uid),
 		log: log, wake: make(chan struct{}, 1), pod: pod, gone: pod == nil, lastEvents: map[string]lastEvent{}, done: make(chan struct{}),
 	}
 	retry := backoff{first: m.cfg.Timing.Retry, most: m.cfg.Timing.RetryMax}
@@ -205,6 +206,11 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	if rec == nil {
 		return w.begin(ctx, pod, gone)
 	}
+	if rec.Stage == terminated { // an agent of an older release frees no devices
+		if err := w.state.releaseDevices(ctx); err != nil {
+			return err
+		}
+	}
 	rec.Facts.SetHostIPs(w.m.cfg.NodeIPs.Strings()) // the machine may have another address now
 	w.state.rec = rec
 	w.state.logs.show(rec.Facts.Containers)
@@ -260,5 +266,5 @@ func (w *worker) publish() {
 		return
 	}
 	w.state.logs.show(w.state.rec.Facts.Containers)
-	w.writer.set(pod, status.Of(pod, &w.state.rec.Facts))
+	w.writer.set(pod, w.state.withDeviceHealth(pod, status.Of(pod, &w.state.rec.Facts)))
 }

@@ -28,6 +28,15 @@ const (
 	RunRemoved   Point = "run-folder-removed"
 )
 
+// The steps of a pod with devices. A plug-in or driver has just answered at DevicesAllocated, ClaimsPrepared and ClaimsUnprepared.
+const (
+	DevicesAllocated Point = "devices-allocated"
+	ClaimsNoted      Point = "claims-noted"
+	ClaimsPrepared   Point = "claims-prepared"
+	DevicesPrepared  Point = "devices-prepared"
+	ClaimsUnprepared Point = "claims-unprepared"
+)
+
 // The steps of an image that is pulled, and of one that is removed.
 const (
 	LayerBegun     Point = "layer-begun"

@@ -20,6 +20,7 @@ type direction struct {
 // behaviour comes through an interface that the importing package declares. agent.go wires.
 var agentSiblings = map[string][]string{
 	"agent/announcer": {"agent/servicefeed"},                         // the Services and EndpointSlices, which the node watches once
+	"agent/devices":   {"agent/plugins", "agent/pods"},               // who has registered, and what a container gets
 	"agent/dns":       {"agent/servicefeed"},                         // as announcer
 	"agent/proxy":     {"agent/servicefeed"},                         // as announcer
 	"agent/sites":     {"agent/servicefeed", "agent/shim"},           // as announcer; the package cgroup limits its process

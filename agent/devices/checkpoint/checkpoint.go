@@ -1,0 +1,47 @@
+package checkpoint
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+// File is the file of one value.
+type File struct {
+	path  string
+	value any
+	saved []byte
+}
+
+// Open fills in the value that value points to, if the file exists. A damaged file is an error, because without it a device
+// could go to two pods.
+func Open(path string, value any) (*File, error) {
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(data, value)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w; delete this node's pods that use devices, and then remove that one file", path, err)
+	}
+	saved, err := json.Marshal(value)
+	return &File{path, value, saved}, err
+}
+
+// Save writes the value and syncs the disk, unless the file has this value already.
+func (f *File) Save() error {
+	data, err := json.Marshal(f.value)
+	if err != nil || bytes.Equal(data, f.saved) {
+		return err
+	}
+	f.saved = nil // after a failure the file may have either value
+	if err := datadir.WriteFile(f.path, data); err != nil {
+		return fmt.Errorf("record the node's devices: %w", err)
+	}
+	f.saved = data
+	return nil
+}

@@ -1,0 +1,190 @@
+package deviceplugin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
+)
+
+// need is the number of devices of one resource that a container asks for.
+type need struct {
+	container string
+	count     int
+	// passesOn: it is an init container that ends, so later containers get its devices.
+	passesOn bool
+}
+
+// needsOf returns the needs of a pod in the order of its containers. It leaves out the extended resources that DRA provides.
+func needsOf(pod *corev1.Pod) map[corev1.ResourceName][]need {
+	needs := map[corev1.ResourceName][]need{}
+	for i, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+		for name, limit := range c.Resources.Limits {
+			if limit.Sign() > 0 && podrules.IsExtendedResource(name) && !podrules.ClaimProvides(pod, c.Name, name) {
+				needs[name] = append(needs[name], need{c.Name, int(limit.Value()), i < len(pod.Spec.InitContainers) && !podrules.IsSidecar(&c)})
+			}
+		}
+	}
+	return needs
+}
+
+// Allocate gives devices to all containers of a pod. No container of the pod may run. After a reboot the plug-in is asked again,
+// because it may have to set the devices up. The pod then keeps its devices if all of them are healthy.
+func (m *Manager) Allocate(ctx context.Context, pod *corev1.Pod) error {
+	needs := needsOf(pod)
+	for _, name := range m.enlist(pod.UID, needs) {
+		if err := m.allocate(ctx, pod.UID, name, needs[name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// enlist notes that a pod waits, and returns the resources that it lacks. Resources without a plug-in are only numbers in the Node.
+func (m *Manager) enlist(uid types.UID, needs map[corev1.ResourceName][]need) (lacks []corev1.ResourceName) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(needs)) {
+		if m.state.Resources[name] == nil {
+			continue
+		}
+		if m.state.Pods[uid] == nil {
+			m.state.Pods[uid] = map[corev1.ResourceName]*grant{}
+		}
+		if m.state.Pods[uid][name] == nil {
+			m.state.Pods[uid][name] = &grant{}
+		}
+		if !m.state.Pods[uid][name].fresh {
+			lacks = append(lacks, name)
+		}
+	}
+	return lacks
+}
+
+// allocate gives a pod the devices of one resource. Only the holder of the resource's turn takes devices, so they stay free
+// during the calls.
+func (m *Manager) allocate(ctx context.Context, uid types.UID, name corev1.ResourceName, needs []need) error {
+	m.mu.Lock()
+	r, earlier := m.state.Resources[name], m.state.Pods[uid][name].Containers
+	m.mu.Unlock()
+	select {
+	case r.turn <- struct{}{}:
+		defer func() { <-r.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	p, free := m.free(uid, name)
+	if p == nil {
+		return notConnected(name)
+	}
+	containers, err := p.choose(ctx, needs, earlier, free)
+	if err != nil {
+		return err
+	}
+	for _, n := range needs {
+		ids := containers[n.container].IDs
+		answer, err := p.allocate(ctx, ids)
+		if err != nil {
+			return err
+		}
+		containers[n.container] = allocation{ids, answer}
+	}
+	failpoint.Here(failpoint.DevicesAllocated)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	g := m.state.Pods[uid][name]
+	g.PreStart, g.Containers = p.options.PreStart, containers
+	err = m.file.Save()
+	g.fresh = err == nil
+	return err
+}
+
+func notConnected(name corev1.ResourceName) error {
+	return fmt.Errorf("the device plug-in for %s is not connected; check its pod on this node", name)
+}
+
+// free returns the current plug-in of a resource, and its healthy devices that no other pod has.
+func (m *Manager) free(uid types.UID, name corev1.ResourceName) (*plugin, sets.Set[string]) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r, free := m.state.Resources[name], sets.New[string]()
+	for id, d := range r.devices() {
+		if d.healthy() {
+			free.Insert(id)
+		}
+	}
+	for other, grants := range m.state.Pods {
+		if g := grants[name]; g != nil && other != uid {
+			for _, a := range g.Containers {
+				free.Delete(a.IDs...)
+			}
+		}
+	}
+	return r.current(), free
+}
+
+// choose picks the devices of each container, and takes them out of free.
+func (p *plugin) choose(ctx context.Context, needs []need, earlier map[string]allocation, free sets.Set[string]) (map[string]allocation, error) {
+	changed := func(n need) bool { ids := earlier[n.container].IDs; return len(ids) != n.count || !free.HasAll(ids...) }
+	if !slices.ContainsFunc(needs, changed) {
+		return maps.Clone(earlier), nil
+	}
+	chosen, reusable := map[string]allocation{}, sets.New[string]()
+	for _, n := range needs {
+		ids := sets.List(reusable)[:min(n.count, reusable.Len())]
+		if missing := n.count - len(ids); missing > free.Len() {
+			return nil, fmt.Errorf("container %s needs %d of %s, and %d are healthy and free", n.container, n.count, p.resource, len(ids)+free.Len())
+		} else if missing > 0 {
+			candidates, err := p.rank(ctx, sets.List(free), ids, n.count)
+			if err != nil {
+				return nil, err
+			}
+			for _, id := range candidates {
+				if len(ids) < n.count && free.Has(id) {
+					ids = append(ids, id)
+					free.Delete(id)
+				}
+			}
+		}
+		if n.passesOn {
+			reusable.Insert(ids...)
+		} else {
+			reusable.Delete(ids...)
+		}
+		chosen[n.container] = allocation{IDs: ids}
+	}
+	return chosen, nil
+}
+
+// rank returns the devices that the plug-in prefers, and then all free devices. The plug-in may name any ID.
+func (p *plugin) rank(ctx context.Context, free, reused []string, count int) ([]string, error) {
+	if !p.options.Preferred {
+		return free, nil
+	}
+	var answer perContainer[deviceIDs]
+	request := []preferenceRequest{{Available: slices.Concat(free, reused), MustInclude: reused, Size: int32(count)}}
+	err := p.call(ctx, "GetPreferredAllocation", perContainer[preferenceRequest]{request}, &answer)
+	if len(answer.Containers) > 0 {
+		free = append(answer.Containers[0].IDs, free...)
+	}
+	return free, err
+}
+
+// allocate returns what the plug-in adds to a container with these devices.
+func (p *plugin) allocate(ctx context.Context, ids []string) (edits, error) {
+	var answer perContainer[edits]
+	if err := p.call(ctx, "Allocate", perContainer[deviceIDs]{[]deviceIDs{{ids}}}, &answer); err != nil {
+		return edits{}, err
+	}
+	if len(answer.Containers) == 0 {
+		return edits{}, fmt.Errorf("the device plug-in for %s answered Allocate without a container", p.resource)
+	}
+	return answer.Containers[0], nil
+}

@@ -1,0 +1,147 @@
+package deviceplugin
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/devices/checkpoint"
+)
+
+// Config says where plug-ins are, and whom to tell about them.
+type Config struct {
+	// Dir has kubelet.sock and the plug-ins' sockets.
+	Dir        string
+	Checkpoint string
+	// OnMachine returns the real path of a mount's source.
+	OnMachine func(path string) string
+	// Changed is called when a device has appeared, become free or changed its health. It must not block.
+	Changed func()
+	Log     *slog.Logger
+}
+
+// Manager knows the device plug-ins of a node, and the pods that have their devices.
+type Manager struct {
+	cfg     Config
+	started time.Time
+	streams sync.WaitGroup // one for each connected plug-in
+
+	mu      sync.Mutex
+	state   state            // guarded by mu
+	file    *checkpoint.File // has state; guarded by mu
+	stopped bool             // guarded by mu
+}
+
+// state is the content of the checkpoint. Manager.mu guards all that it points to.
+type state struct {
+	Resources map[corev1.ResourceName]*resource            `json:"resources"`
+	Pods      map[types.UID]map[corev1.ResourceName]*grant `json:"pods"`
+}
+
+// resource is an extended resource for which a plug-in has registered. Only its name is saved.
+type resource struct {
+	// plugins are connected, and the newest is last. A rolling update has two for a while.
+	plugins []*plugin
+	// lost is when the last plug-in went, and lostDevices how many devices it had.
+	lost        time.Time
+	lostDevices int
+	// turn is full while a pod is being given devices.
+	turn chan struct{}
+}
+
+func newResource() *resource { return &resource{turn: make(chan struct{}, 1)} }
+
+// current returns the newest plug-in that has listed its devices, or nil.
+func (r *resource) current() *plugin {
+	for _, p := range slices.Backward(r.plugins) {
+		if p.devices != nil {
+			return p
+		}
+	}
+	return nil
+}
+
+// devices returns the list of the current plug-in, by ID.
+func (r *resource) devices() map[string]listedDevice {
+	if p := r.current(); p != nil {
+		return p.devices
+	}
+	return nil
+}
+
+// grant is what one pod has of one resource. It has no containers while the pod waits.
+type grant struct {
+	// PreStart: the plug-in wants a call before each start of a container.
+	PreStart   bool                  `json:"preStart,omitempty"`
+	Containers map[string]allocation `json:"containers,omitempty"`
+	// fresh: this agent has asked the plug-in, so the edits are of this boot.
+	fresh bool
+}
+
+// allocation is what one container has of one resource.
+type allocation struct {
+	IDs   []string `json:"ids"`
+	Edits edits    `json:"edits"`
+}
+
+// Open reads the checkpoint.
+func Open(cfg Config) (*Manager, error) {
+	m := &Manager{cfg: cfg, started: time.Now(),
+		state: state{map[corev1.ResourceName]*resource{}, map[types.UID]map[corev1.ResourceName]*grant{}}}
+	var err error
+	m.file, err = checkpoint.Open(cfg.Checkpoint, &m.state)
+	for name := range m.state.Resources {
+		m.state.Resources[name] = newResource()
+	}
+	return m, err
+}
+
+// Run serves kubelet.sock until ctx ends, and then disconnects from all plug-ins.
+func (m *Manager) Run(ctx context.Context) {
+	if err := m.serve(ctx); err != nil {
+		m.cfg.Log.Error("device plug-ins cannot register until the agent restarts", "error", err)
+	}
+	<-ctx.Done()
+	m.mu.Lock()
+	m.stopped = true
+	for _, r := range m.state.Resources {
+		for _, p := range r.plugins {
+			p.disconnect()
+		}
+	}
+	m.mu.Unlock()
+	m.streams.Wait()
+}
+
+// Holders returns the pods that have devices or wait for them.
+func (m *Manager) Holders() []types.UID {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Keys(m.state.Pods))
+}
+
+// Release frees the devices of a pod whose containers have ended.
+func (m *Manager) Release(uid types.UID) error {
+	m.mu.Lock()
+	grants := m.state.Pods[uid]
+	if grants == nil {
+		m.mu.Unlock()
+		return nil
+	}
+	delete(m.state.Pods, uid)
+	err := m.file.Save()
+	if err != nil {
+		m.state.Pods[uid] = grants
+	}
+	m.mu.Unlock()
+	if err == nil {
+		m.cfg.Changed()
+	}
+	return err
+}

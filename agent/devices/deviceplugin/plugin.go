@@ -1,0 +1,173 @@
+package deviceplugin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/plugins"
+	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	// callTimeout bounds each call. It is the kubelet's timeout of PreStartContainer.
+	callTimeout = 30 * time.Second
+	// connectTimeout is how long a plug-in may take to listen after it has registered.
+	connectTimeout = 10 * time.Second
+)
+
+// plugin is one connected plug-in.
+type plugin struct {
+	resource   corev1.ResourceName
+	socket     string
+	client     *grpc.Client
+	options    options
+	disconnect context.CancelFunc
+	// devices is nil before the first list. Each list replaces the map. Guarded by Manager.mu.
+	devices map[string]listedDevice
+}
+
+func (p *plugin) call(ctx context.Context, method string, request, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := p.client.Call(ctx, service+method, request, answer); err != nil {
+		return fmt.Errorf("%s of the device plug-in for %s: %w", method, p.resource, err)
+	}
+	return nil
+}
+
+// serve removes the old sockets and makes kubelet.sock. Each plug-in watches for one of the two, and then registers again.
+func (m *Manager) serve(ctx context.Context) error {
+	entries, err := os.ReadDir(m.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if e.Type() != fs.ModeSocket {
+			continue
+		}
+		if err := os.Remove(filepath.Join(m.cfg.Dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			m.cfg.Log.Warn("a device plug-in may not notice the agent's restart; restart its pod", "error", err)
+		}
+	}
+	listener, err := grpc.Listen(filepath.Join(m.cfg.Dir, "kubelet.sock"))
+	if err != nil {
+		return err
+	}
+	return grpc.Serve(ctx, listener, grpc.Methods{registerMethod: grpc.Unary(func(call context.Context, r *registerRequest) (grpc.Empty, error) {
+		err := m.connect(call, ctx, r.Resource, filepath.Join(m.cfg.Dir, r.Endpoint), []string{r.Version})
+		if err != nil && ctx.Err() == nil {
+			m.cfg.Log.Warn("a device plug-in cannot be registered", "error", err)
+		}
+		return grpc.Empty{}, err
+	})})
+}
+
+// Register implements plugins.Handler, for plug-ins that register through plugins_registry instead of kubelet.sock.
+func (m *Manager) Register(ctx context.Context, p plugins.Plugin) error {
+	return m.connect(ctx, ctx, corev1.ResourceName(p.Name), p.Endpoint, p.Versions)
+}
+
+// Deregister implements plugins.Handler. The end of Register's context has disconnected the plug-in.
+func (*Manager) Deregister(context.Context, plugins.Plugin) {}
+
+// connect asks a plug-in for its options. Then it follows the plug-in's devices until the stream or lifetime ends.
+func (m *Manager) connect(ctx, lifetime context.Context, name corev1.ResourceName, socket string, versions []string) error {
+	if !slices.Contains(versions, apiVersion) {
+		return fmt.Errorf("the plug-in for %s speaks %q, and the node only %s", name, versions, apiVersion)
+	}
+	if !podrules.IsExtendedResource(name) {
+		return fmt.Errorf("the resource name %q is invalid: want a name such as example.com/gpu", name)
+	}
+	lifetime, disconnect := context.WithCancel(lifetime)
+	p := &plugin{resource: name, socket: socket, client: grpc.Dial(socket), disconnect: disconnect}
+	err := p.readOptions(ctx)
+	if err == nil {
+		err = m.add(lifetime, p)
+	}
+	if err != nil {
+		disconnect()
+		p.client.Close()
+	}
+	return err
+}
+
+func (p *plugin) readOptions(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	for {
+		err := p.call(ctx, "GetDevicePluginOptions", grpc.Empty{}, &p.options)
+		if grpc.StatusOf(err).Code != grpc.Unavailable || !sleep.For(ctx, 100*time.Millisecond) {
+			return err
+		}
+	}
+}
+
+// add starts to follow a plug-in. It takes the place and the devices of an earlier plug-in at the same socket.
+func (m *Manager) add(ctx context.Context, p *plugin) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.stopped {
+		return errors.New("the agent is stopping")
+	}
+	r := m.state.Resources[p.resource]
+	if r == nil {
+		r = newResource()
+		m.state.Resources[p.resource] = r
+	}
+	if err := m.file.Save(); err != nil {
+		return err
+	}
+	for _, earlier := range r.plugins {
+		if earlier.socket == p.socket {
+			p.devices = earlier.devices
+			earlier.disconnect()
+		}
+	}
+	r.plugins = append(r.plugins, p)
+	m.streams.Go(func() { m.follow(ctx, r, p) })
+	return nil
+}
+
+// follow takes a plug-in's lists. When the stream ends, the plug-in is gone until it registers again.
+func (m *Manager) follow(ctx context.Context, r *resource, p *plugin) {
+	defer p.client.Close()
+	defer p.disconnect()
+	m.cfg.Log.Info("a device plug-in is connected", "resource", p.resource)
+	err := grpc.Stream(ctx, p.client, service+"ListAndWatch", grpc.Empty{}, func(list *deviceList) { m.update(p, list.Devices) })
+	if ctx.Err() == nil {
+		m.cfg.Log.Warn("a device plug-in has disconnected", "resource", p.resource, "error", err)
+	}
+	m.mu.Lock()
+	r.plugins = slices.DeleteFunc(r.plugins, func(other *plugin) bool { return other == p })
+	if p.devices != nil {
+		r.lost, r.lostDevices = time.Now(), len(p.devices)
+	}
+	m.mu.Unlock()
+	m.cfg.Changed()
+}
+
+func (m *Manager) update(p *plugin, list []listedDevice) {
+	devices := make(map[string]listedDevice, len(list))
+	for _, d := range list {
+		devices[d.ID] = d
+	}
+	delete(devices, "") // a pod's status cannot name it
+	m.mu.Lock()
+	same := p.devices != nil && maps.EqualFunc(p.devices, devices, func(a, b listedDevice) bool { return a.Health == b.Health })
+	p.devices = devices
+	m.mu.Unlock()
+	if !same {
+		m.cfg.Changed()
+	}
+}

@@ -1,0 +1,107 @@
+package deviceplugin
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apiresource "k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+const (
+	// rejoinTime is how long a restarted agent leaves the Node's figures alone, so that an upgrade makes no pod unschedulable.
+	rejoinTime = 30 * time.Second
+	// gracePeriod is how long the devices of a lost plug-in still count as capacity. It is the kubelet's.
+	gracePeriod = 5 * time.Minute
+)
+
+// Advertise sets each resource's capacity and allocatable in a status that has the Node's present figures. A resource whose
+// plug-in stays away gets zeros. Once the Node has these and no pod needs the resource, the resource is forgotten.
+func (m *Manager) Advertise(status *corev1.NodeStatus) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, r := range m.state.Resources {
+		capacity, healthy := len(r.devices()), 0
+		for _, d := range r.devices() {
+			if d.healthy() {
+				healthy++
+			}
+		}
+		advertised := status.Capacity[name]
+		switch {
+		case r.current() != nil:
+		case time.Since(r.lost) < gracePeriod:
+			capacity = r.lostDevices
+		case time.Since(m.started) < rejoinTime:
+			continue
+		case time.Since(m.started) >= gracePeriod && advertised.IsZero() && len(r.plugins) == 0 && !m.needed(name):
+			delete(m.state.Resources, name)
+			if err := m.file.Save(); err != nil {
+				m.cfg.Log.Warn("the next agent will wait for a device plug-in that is gone", "resource", name, "error", err)
+			}
+			continue
+		}
+		status.Capacity[name] = *apiresource.NewQuantity(int64(capacity), apiresource.DecimalSI)
+		status.Allocatable[name] = *apiresource.NewQuantity(int64(healthy), apiresource.DecimalSI)
+	}
+}
+
+// needed reports whether a pod has devices of a resource, or waits for them. m.mu is held.
+func (m *Manager) needed(name corev1.ResourceName) bool {
+	for _, grants := range m.state.Pods {
+		if grants[name] != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Device is one device of a plug-in.
+type Device struct {
+	Resource corev1.ResourceName
+	ID       string
+	// Health is Unknown, and Topology nil, while no plug-in lists the device.
+	Health   corev1.ResourceHealthStatus
+	Topology *Topology
+}
+
+// Of returns the devices of a container, sorted by resource.
+func (m *Manager) Of(uid types.UID, container string) (out []Device) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	grants := m.state.Pods[uid]
+	for _, name := range slices.Sorted(maps.Keys(grants)) {
+		for _, id := range grants[name].Containers[container].IDs {
+			out = append(out, m.describe(name, id))
+		}
+	}
+	return out
+}
+
+// Allocatable returns all healthy devices, also those that pods have, sorted by resource and ID.
+func (m *Manager) Allocatable() (out []Device) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(m.state.Resources)) {
+		for _, id := range slices.Sorted(maps.Keys(m.state.Resources[name].devices())) {
+			if d := m.describe(name, id); d.Health == corev1.ResourceHealthStatusHealthy {
+				out = append(out, d)
+			}
+		}
+	}
+	return out
+}
+
+// describe needs m.mu.
+func (m *Manager) describe(name corev1.ResourceName, id string) Device {
+	listed, known := m.state.Resources[name].devices()[id]
+	d := Device{name, id, corev1.ResourceHealthStatusUnknown, listed.Topology}
+	if listed.healthy() {
+		d.Health = corev1.ResourceHealthStatusHealthy
+	} else if known {
+		d.Health = corev1.ResourceHealthStatusUnhealthy
+	}
+	return d
+}

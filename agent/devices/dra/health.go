@@ -1,0 +1,112 @@
+package dra
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+// These are the kubelet's.
+const (
+	// healthTimeout is how long a report counts, unless it names a timeout.
+	healthTimeout = 30 * time.Second
+	healthRetry   = 5 * time.Second
+	// maxReported bounds the devices of one endpoint whose health is kept.
+	maxReported = 16384
+)
+
+// deviceHealth is a driver's last report about a device.
+type deviceHealth struct {
+	status  corev1.ResourceHealthStatus
+	message string
+	until   time.Time
+}
+
+// healthOf returns the report of a driver's newest endpoint that has one. m.mu is held.
+func (m *Manager) healthOf(driver string, id deviceID) deviceHealth {
+	for _, e := range slices.Backward(m.endpoints) {
+		if health, ok := e.health[id]; ok && e.driver == driver {
+			return health
+		}
+	}
+	return deviceHealth{status: corev1.ResourceHealthStatusUnknown}
+}
+
+// watchHealth follows an endpoint's reports until ctx ends. They count only while their stream lasts.
+func (m *Manager) watchHealth(ctx context.Context, e *endpoint, service string) {
+	defer e.client.Close()
+	var expiry *time.Timer
+	expiry = time.AfterFunc(healthTimeout, func() { m.updateHealth(e, nil, expiry) })
+	defer expiry.Stop()
+	for ok := true; ok; ok = sleep.For(ctx, healthRetry) {
+		err := grpc.Stream(ctx, e.client, "/"+service+"/NodeWatchResources", grpc.Empty{}, func(list *healthList) { m.updateHealth(e, list.Devices, expiry) })
+		m.mu.Lock()
+		reported := len(e.health) > 0
+		e.health = nil
+		m.mu.Unlock()
+		if reported {
+			m.cfg.Log.Info("a DRA driver has stopped reporting health", "driver", e.driver, "error", err)
+			m.cfg.Changed()
+		}
+		if grpc.StatusOf(err).Code == grpc.Unimplemented {
+			return
+		}
+	}
+}
+
+// updateHealth adds reports, drops those that have expired, and sets the timer to the next expiry.
+func (m *Manager) updateHealth(e *endpoint, reports []healthReport, expiry *time.Timer) {
+	m.mu.Lock()
+	now, changed := time.Now(), false
+	if e.health == nil {
+		e.health = map[deviceID]deviceHealth{}
+	}
+	for _, r := range reports {
+		if was, known := e.health[r.Device]; known || len(e.health) < maxReported {
+			health := r.at(now)
+			e.health[r.Device], changed = health, changed || health.status != was.status || health.message != was.message
+		}
+	}
+	var next time.Time
+	for id, health := range e.health {
+		if !health.until.After(now) {
+			delete(e.health, id)
+			changed = true
+		} else if next.IsZero() || health.until.Before(next) {
+			next = health.until
+		}
+	}
+	if !next.IsZero() {
+		expiry.Reset(next.Sub(now))
+	}
+	m.mu.Unlock()
+	if changed {
+		m.cfg.Changed()
+	}
+}
+
+// at returns a report that has arrived now, with a message that the API accepts.
+func (r healthReport) at(now time.Time) deviceHealth {
+	health := deviceHealth{corev1.ResourceHealthStatusUnknown, r.Message, now.Add(healthTimeout)}
+	switch r.Health {
+	case healthy:
+		health.status = corev1.ResourceHealthStatusHealthy
+	case unhealthy:
+		health.status = corev1.ResourceHealthStatusUnhealthy
+	}
+	if r.TimeoutSeconds > 0 {
+		health.until = now.Add(time.Duration(min(r.TimeoutSeconds, math.MaxInt32)) * time.Second)
+	}
+	if len(r.Message) > corev1.ResourceHealthMessageMaxLength {
+		health.message = r.Message[:corev1.ResourceHealthMessageMaxLength-len("...")] + "..."
+	}
+	health.message = strings.ToValidUTF8(health.message, "")
+	return health
+}

@@ -1,0 +1,33 @@
+package agent
+
+import (
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/devices"
+	"github.com/holt-project/holt/agent/plugins"
+)
+
+// drivers are the parts that speak to the node's drivers and plug-ins.
+type drivers struct {
+	devices *devices.Manager
+	watcher plugins.Watcher
+}
+
+// newDrivers reads what an earlier agent has given to pods. It connects to nothing before start.
+func newDrivers(cfg *Config, cluster *cluster, desired *desired) (*drivers, error) {
+	devs, err := devices.Open(devices.Config{Node: cfg.Name, DataDir: cfg.DataDir, Paths: cfg.paths, API: cluster.api, Log: cfg.Log,
+		Pods:    func() ([]*corev1.Pod, bool) { known := isClosed(desired.synced); return desired.Pods(), known },
+		Changed: raise(cluster.wake.devices, cluster.wake.nodeStatus),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &drivers{devices: devs, watcher: plugins.Watcher{Dir: cfg.paths.PluginRegistry(), OnMachine: cfg.paths.OnMachine, Log: cfg.Log,
+		Handlers: map[string]plugins.Handler{"DevicePlugin": devs.Plugins, "DRAPlugin": devs.Claims},
+	}}, nil
+}
+
+func (d *drivers) start(t *tasks) {
+	t.start(d.devices.Run)
+	t.start(d.watcher.Run)
+}
