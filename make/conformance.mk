@@ -41,6 +41,18 @@ conformance: build images kubectl test-packages suite $(if $(filter e2e/conforma
 	go run ./e2e/conformance/kubernetes/run -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL)) \
 		$(if $(filter e2e/conformance/kubernetes/run/services.txt,$(LIST)),-like-cloud)
 
+STORAGE ?= local external mock
+
+conformance-storage: build images kubectl test-packages suite csi-sanity ## Kubernetes' tests of volumes: the lists of STORAGE='local external mock'
+	@failed=; for list in $(STORAGE); do \
+		go run ./e2e/conformance/kubernetes/run -suite $(SUITE) -storage -servers 1 -parallel $(or $(PARALLEL),8) \
+			-list e2e/conformance/kubernetes/run/$$list.txt -out bin/conformance-$$list || failed="$$failed $$list"; \
+	done; \
+	[ -z "$$failed" ] || { echo "make: tests failed; repeat them with: make conformance-storage STORAGE='$${failed# }'" >&2; exit 1; }
+
+csi-sanity: suite-storage ## csi-sanity against the CSI test driver; needs root
+	unshare --mount e2e/programs/csi/sanity.sh bin/csi $(SUITE)/csi-sanity
+
 # A few quick ones, on a machine that has built the suite for make conformance.
 conformance-quick:
 	@if [ -x $(SUITE)/e2e.test ]; then $(MAKE) conformance FOCUS= LIST=e2e/conformance/kubernetes/run/quick.txt; \

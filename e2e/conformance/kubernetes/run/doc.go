@@ -9,6 +9,9 @@
 // All tests share one cluster. -parallel N runs N tests at once, and then the [Serial] tests alone. Arguments after -- go
 // to e2e.test.
 //
+// -storage is for the tests of volumes, and needs `make suite-storage`. It installs the CSI test driver with the real side
+// containers. The cluster and the suite then have processes, mounts and a network of their own.
+//
 // The command prints one line for each test, and leaves the whole output and a JUnit file in the folder of -out. It exits
 // with 1 if a test has failed, or if the list names an unknown test.
 package main

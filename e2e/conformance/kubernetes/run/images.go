@@ -22,28 +22,35 @@ type recipe struct {
 }
 
 // pack writes an archive for each of the suite's images that has a recipe, and returns their folder.
-func pack(ctx context.Context, suite string) (string, error) {
-	folder := filepath.Join(suite, "images")
+// The large images of the storage tests have another folder, because every agent imports all archives.
+func (o options) pack(ctx context.Context) (string, error) {
+	folder := filepath.Join(o.suite, "images")
+	if o.storage {
+		folder += "-storage"
+	}
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return "", err
 	}
-	names, err := wanted(ctx, suite)
+	names, err := wanted(ctx, o.suite)
 	if err != nil {
 		return "", err
 	}
-	recipes, err := recipes(suite)
+	recipes, err := recipes(o.suite)
 	if err != nil {
 		return "", err
 	}
 	for _, name := range names {
 		r, ok := recipes[repository(name)]
-		if !ok {
+		if !ok || !o.storage && strings.HasPrefix(repository(name), "csi-") {
 			continue
 		}
 		file := filepath.Join(folder, strings.NewReplacer("/", "_", ":", "_").Replace(name)+".tar")
 		if err := debianimage.Refresh(file, ociarchive.Spec{Name: name, Layers: r.layers, Config: r.config}); err != nil {
 			return "", err
 		}
+	}
+	if o.storage {
+		return folder, o.driver().Pack(folder)
 	}
 	return folder, nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -34,6 +36,7 @@ type options struct {
 	size     harness.Size
 	parallel int  // how many tests run at once
 	cloud    bool // see likeInCloud
+	storage  bool // see runIsolated and installDriver
 	selection
 	flags []string // more flags for e2e.test
 }
@@ -49,6 +52,7 @@ func parse(args []string) (options, error) {
 	flags.IntVar(&o.size.Agents, "agents", 2, "number of agents; the suite wants at least two")
 	flags.StringVar((*string)(&o.size.IPFamily), "ip-family", "", "ipv4 (the default), ipv6 or dual")
 	flags.BoolVar(&o.cloud, "like-cloud", false, "six agents in three zones, and the suite on an IPv4 host outside their network")
+	flags.BoolVar(&o.storage, "storage", false, "three agents with the CSI test driver, in namespaces of their own; needs make suite-storage")
 	flags.IntVar(&o.parallel, "parallel", 1, "number of tests that run at once; [Serial] tests run alone, after the others")
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -56,12 +60,15 @@ func parse(args []string) (options, error) {
 	o.flags = flags.Args()
 	if o.suite == "" || o.parallel < 1 || (o.focus == "") == (o.list == "") {
 		return o, errors.New("usage: suite -suite FOLDER (-focus REGEXP | -list FILE) [-parallel N] [-out FOLDER] [-servers N] [-agents N] " +
-			"[-ip-family FAMILY] [-like-cloud] [-- FLAGS]")
+			"[-ip-family FAMILY] [-like-cloud] [-storage] [-- FLAGS]")
 	}
 	o.size.LoadBalancers = true
 	o.size.AgentFlags = map[string]string{"allowed-external-ips": "203.0.113.0/24,2001:db8::/32"} // which the tests use
 	if o.cloud {
 		o.size.Agents, o.size.IPFamily = max(o.size.Agents, cloudAgents), localcluster.IPv4
+	}
+	if o.storage {
+		o.size.Agents = max(o.size.Agents, storageAgents)
 	}
 	var err error
 	o.out, err = filepath.Abs(o.out) // ginkgo runs the tests in the suite's folder
@@ -73,6 +80,14 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
+	pid := os.Getenv(outerPIDEnv)
+	if pid != "" {
+		if err := isolate(); err != nil {
+			return fmt.Errorf("isolating the run: %w", err)
+		}
+	} else if o.storage {
+		return runIsolated(ctx, args)
+	}
 	tests, err := o.read()
 	if err != nil {
 		return err
@@ -81,14 +96,14 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if programs.Images, err = pack(ctx, o.suite); err != nil {
+	if programs.Images, err = o.pack(ctx); err != nil {
 		return fmt.Errorf("packing the suite's images: %w", err)
 	}
 	if err := harness.RemoveLeftovers(ctx, namePrefix); err != nil {
 		return err
 	}
 	log := slog.New(slog.NewTextHandler(out, nil))
-	c, err := harness.Up(ctx, programs, fmt.Sprintf("%s%d", namePrefix, os.Getpid()), o.size, log)
+	c, err := harness.Up(ctx, programs, namePrefix+cmp.Or(pid, strconv.Itoa(os.Getpid())), o.size, log)
 	if err != nil {
 		return err
 	}
@@ -97,6 +112,13 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		defer cancel()
 		err = errors.Join(err, c.Down(ctx))
 	}()
+	if o.storage {
+		definition, err := o.installDriver(ctx, c)
+		if err != nil {
+			return fmt.Errorf("installing the test driver: %w", err)
+		}
+		o.flags = append(o.flags, definition)
+	}
 	measured := o.beginResult()
 	var failure error
 	if o.cloud {
