@@ -1,7 +1,7 @@
 # Benchmarks, and the figures in the pages.
 
 # Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
-TABLES ?= cluster peers-single peers-triple proxy web dns images peers-custom peers-hollow
+TABLES ?= cluster cluster-volumes peers-single peers-triple proxy web dns images peers-custom peers-hollow
 BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
@@ -20,11 +20,13 @@ PEERS_web     = haproxy nginx nghttp2-client
 PEERS_dns     = dnsperf
 
 # Everything is built first, so that no compiler runs between the measurements.
-bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns)
+bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns) \
+		$(if $(filter cluster-volumes,$(TABLES)),suite-storage)
 	$(call install,$(sort $(foreach table,$(TABLES),$(PEERS_$(table)))))
 	go build -ldflags '-s -w' -o bin/bench/ ./e2e/bench/...
 
 # dd drops the programs from the page cache. How a file got there decides how much of it counts as resident memory.
+bench: export HOLT_SUITE = $(SUITE)
 bench: bench-programs ## measure all tables, or those of TABLES='cluster dns'; half an hour on a quiet machine
 	@trap 'exit 130' INT; shopt -s nullglob; failed=; \
 	for table in $(TABLES); do \

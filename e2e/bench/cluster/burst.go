@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
@@ -33,9 +34,9 @@ func (b *bench) burst(ctx context.Context) error {
 	}
 	agent := b.cluster.Agents()[0]
 	for run := range b.Rounds {
-		took, err := b.each(ctx, "ADDED", func(ctx context.Context, i int) error {
+		took, err := b.each(ctx, harness.PodsKind, func(ctx context.Context, i int) error {
 			return b.cluster.API.Create(ctx, harness.PodsKind, oneOfMany(fmt.Sprintf("burst-%d-%d", run, i), agent.Name))
-		}, func(kind string, p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+		}, running)
 		if err != nil {
 			return err
 		}
@@ -45,9 +46,9 @@ func (b *bench) burst(ctx context.Context) error {
 				return err
 			}
 		}
-		took, err = b.each(ctx, "DELETED", func(ctx context.Context, i int) error {
+		took, err = b.each(ctx, harness.PodsKind, func(ctx context.Context, i int) error {
 			return b.cluster.API.Delete(ctx, harness.PodsKind, namespace, fmt.Sprintf("burst-%d-%d", run, i), metav1.DeleteOptions{})
-		}, func(kind string, _ *corev1.Pod) bool { return kind == "DELETED" })
+		}, deleted)
 		if err != nil {
 			return err
 		}
@@ -56,12 +57,12 @@ func (b *bench) burst(ctx context.Context) error {
 	return nil
 }
 
-// each does something for every pod of the burst, and measures until a watch has shown all of them as they are to be.
-func (b *bench) each(ctx context.Context, what string, do func(context.Context, int) error, is func(string, *corev1.Pod) bool) (time.Duration, error) {
+// each does something for every object of the burst, and measures until a watch has shown all of them as they are to be.
+func (b *bench) each(ctx context.Context, resource schema.GroupVersionResource, do func(context.Context, int) error, is func(event) bool) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	watch, err := b.cluster.API.Stream(ctx, client.Request{
-		Method: http.MethodGet, Path: client.Path(harness.PodsKind, namespace, "", ""),
+		Method: http.MethodGet, Path: client.Path(resource, namespace, "", ""),
 		Query: url.Values{"watch": {"1"}, "labelSelector": {burstLabel}}.Encode(),
 	})
 	if err != nil {
@@ -72,9 +73,9 @@ func (b *bench) each(ctx context.Context, what string, do func(context.Context, 
 	seen := make(chan error, 1)
 	go func() { // ends with the watch
 		done := map[string]bool{}
-		seen <- awaitEvent(json.NewDecoder(watch), func(kind string, p *corev1.Pod) bool {
-			if is(kind, p) {
-				done[p.Name] = true
+		seen <- awaitEvent(json.NewDecoder(watch), func(e event) bool {
+			if is(e) {
+				done[e.Object.Metadata.Name] = true
 			}
 			return len(done) == burstPods
 		})
@@ -89,7 +90,7 @@ func (b *bench) each(ctx context.Context, what string, do func(context.Context, 
 		cancel() // the watch ends
 	}
 	if err = errors.Join(err, <-seen); err != nil {
-		return 0, fmt.Errorf("%d pods at once, until %s: %w", burstPods, what, err)
+		return 0, fmt.Errorf("%d %s at once: %w", burstPods, resource.Resource, err)
 	}
 	return time.Since(begun), nil
 }

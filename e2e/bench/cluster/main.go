@@ -58,13 +58,18 @@ func run(ctx context.Context) (err error) {
 	if err := b.Parse(flag.CommandLine, os.Args[1:]); err != nil {
 		return err
 	}
-	if flag.NArg() > 0 || *only != "" && !slices.Contains(names, *only) {
-		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s]", strings.Join(names, "|"))
+	withVolumes := slices.Equal(flag.Args(), []string{"volumes"}) && *only == ""
+	if flag.NArg() > 0 && !withVolumes || *only != "" && !slices.Contains(names, *only) {
+		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | volumes]", strings.Join(names, "|"))
 	}
 	if b.programs, err = harness.FindPrograms(); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.down()) }()
+	if withVolumes {
+		b.table.Name = "cluster-volumes"
+		return b.Measure(ctx, b.table, b.volumes)
+	}
 	return b.Measure(ctx, b.table, func(ctx context.Context) error {
 		for _, m := range measures {
 			if *only != m.name && (*only != "" || m.asked) {

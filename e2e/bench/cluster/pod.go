@@ -27,7 +27,7 @@ func (b *bench) pod(ctx context.Context) error {
 		return err
 	}
 	for i := range podRuns + 2 {
-		took, err := b.runPod(ctx, fmt.Sprintf("pod-%d", i))
+		took, err := b.runPod(ctx, whoami(fmt.Sprintf("pod-%d", i)))
 		if err != nil {
 			return err
 		}
@@ -40,48 +40,58 @@ func (b *bench) pod(ctx context.Context) error {
 	return err
 }
 
-func (b *bench) runPod(ctx context.Context, name string) (time.Duration, error) {
+func (b *bench) runPod(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	api := b.cluster.API
 	watch, err := api.Stream(ctx, client.Request{
 		Method: http.MethodGet, Path: client.Path(harness.PodsKind, namespace, "", ""),
-		Query: url.Values{"watch": {"1"}, "fieldSelector": {"metadata.name=" + name}}.Encode(),
+		Query: url.Values{"watch": {"1"}, "fieldSelector": {"metadata.name=" + pod.Name}}.Encode(),
 	})
 	if err != nil {
 		return 0, err
 	}
 	defer func() { _ = watch.Close() }()
 	begun := time.Now()
-	if err := api.Create(ctx, harness.PodsKind, whoami(name)); err != nil {
+	if err := api.Create(ctx, harness.PodsKind, pod); err != nil {
 		return 0, err
 	}
 	events := json.NewDecoder(watch)
-	if err := awaitEvent(events, func(kind string, p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning }); err != nil {
+	if err := awaitEvent(events, running); err != nil {
 		return 0, err
 	}
 	took := time.Since(begun)
 	now := int64(0)
-	if err := api.Delete(ctx, harness.PodsKind, namespace, name, metav1.DeleteOptions{GracePeriodSeconds: &now}); err != nil {
+	if err := api.Delete(ctx, harness.PodsKind, namespace, pod.Name, metav1.DeleteOptions{GracePeriodSeconds: &now}); err != nil {
 		return 0, err
 	}
-	return took, awaitEvent(events, func(kind string, _ *corev1.Pod) bool { return kind == "DELETED" })
+	return took, awaitEvent(events, deleted)
 }
 
+// event is what is read of a watch event of a pod or a claim.
+type event struct {
+	Type   string
+	Object struct {
+		Metadata struct{ Name string }
+		Status   struct{ Phase string }
+	}
+}
+
+func running(e event) bool { return e.Object.Status.Phase == string(corev1.PodRunning) }
+func bound(e event) bool   { return e.Object.Status.Phase == string(corev1.ClaimBound) }
+func deleted(e event) bool { return e.Type == "DELETED" }
+
 // awaitEvent reads a watch until an event is the one.
-func awaitEvent(events *json.Decoder, is func(kind string, p *corev1.Pod) bool) error {
+func awaitEvent(events *json.Decoder, is func(event) bool) error {
 	for {
-		var event struct {
-			Type   string
-			Object corev1.Pod
-		}
-		if err := events.Decode(&event); err != nil {
+		var e event
+		if err := events.Decode(&e); err != nil {
 			if errors.Is(err, io.EOF) {
 				err = errors.New("the watch ended")
 			}
 			return err
 		}
-		if is(event.Type, &event.Object) {
+		if is(e) {
 			return nil
 		}
 	}
