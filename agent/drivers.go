@@ -5,11 +5,13 @@ import (
 
 	"github.com/holt-project/holt/agent/devices"
 	"github.com/holt-project/holt/agent/plugins"
+	"github.com/holt-project/holt/agent/volume/csi"
 )
 
 // drivers are the parts that speak to the node's drivers and plug-ins.
 type drivers struct {
 	devices *devices.Manager
+	csi     *csi.Node
 	watcher plugins.Watcher
 }
 
@@ -22,12 +24,15 @@ func newDrivers(cfg *Config, cluster *cluster, desired *desired) (*drivers, erro
 	if err != nil {
 		return nil, err
 	}
-	return &drivers{devices: devs, watcher: plugins.Watcher{Dir: cfg.paths.PluginRegistry(), OnMachine: cfg.paths.OnMachine, Log: cfg.Log,
-		Handlers: map[string]plugins.Handler{"DevicePlugin": devs.Plugins, "DRAPlugin": devs.Claims},
+	volumes := csi.Open(csi.Config{Name: cfg.Name, Paths: cfg.paths, API: cluster.api, Cached: cluster.ownNode, Event: cluster.events.Record,
+		Log: cfg.Log})
+	return &drivers{devices: devs, csi: volumes, watcher: plugins.Watcher{Dir: cfg.paths.PluginRegistry(), OnMachine: cfg.paths.OnMachine, Log: cfg.Log,
+		Handlers: map[string]plugins.Handler{"CSIPlugin": volumes, "DevicePlugin": devs.Plugins, "DRAPlugin": devs.Claims},
 	}}, nil
 }
 
 func (d *drivers) start(t *tasks) {
 	t.start(d.devices.Run)
+	t.start(d.csi.Run)
 	t.start(d.watcher.Run)
 }

@@ -14,7 +14,9 @@ import (
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/agent/stats"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
@@ -28,14 +30,14 @@ type health struct {
 	slow     slowness.Condition
 }
 
-func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Manager, images *image.Store,
+func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Manager, drivers *csi.Node, images *image.Store,
 	traffic *traffic) (*health, error) {
 	meter := stats.New(stats.Config{
 		Node: cfg.Name, Data: cfg.DataDir, Images: cfg.data("images"), Pods: cluster.Pods,
 		// Servers know static pods by their mirrors.
 		Group:            func(pod *corev1.Pod) string { return oci.Group(cfg.CgroupRoot, static.Original(pod)) },
 		Places:           func(pod *corev1.Pod) stats.Places { return stats.Places(manager.Places(static.Original(pod))) },
-		Claims:           func(pod *corev1.Pod) []stats.Claim { return claimsOf(static.Original(pod), manager) },
+		Claims:           func(pod *corev1.Pod) []stats.Claim { return claimsOf(static.Original(pod), manager, drivers) },
 		NetworkNamespace: func(pod *corev1.Pod) string { return manager.NetworkNamespace(static.Original(pod).UID) },
 	}, cfg.Log)
 	evictor, err := eviction.New(cfg.Eviction, eviction.Parts{
@@ -55,12 +57,18 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 	return &health{meter: meter, eviction: evictor, shutdown: down, traffic: traffic}, nil
 }
 
-func claimsOf(pod *corev1.Pod, manager *pods.Manager) (claims []stats.Claim) {
+func claimsOf(pod *corev1.Pod, manager *pods.Manager, drivers *csi.Node) (claims []stats.Claim) {
 	for i := range pod.Spec.Volumes {
 		v := &pod.Spec.Volumes[i]
-		if name, _ := volume.ClaimName(pod, v); name != "" {
-			claims = append(claims, stats.Claim{Volume: v.Name, Name: name, Dir: manager.VolumeDir(pod.UID, v.Name)})
+		name, _ := volume.ClaimName(pod, v)
+		if name == "" {
+			continue
 		}
+		claim := stats.Claim{Volume: v.Name, Name: name, Dir: manager.VolumeDir(pod.UID, v.Name)}
+		if published := volume.CSIName(claim.Dir); published != "" {
+			claim.Usage = func(ctx context.Context) (*nodestats.FS, error) { return drivers.Usage(ctx, pod.UID, published) }
+		}
+		claims = append(claims, claim)
 	}
 	return claims
 }

@@ -50,10 +50,10 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 	manager = pods.New(config, pods.Parts{Cluster: desired, Sources: desired, Synced: desired.synced,
 		RuntimeHandler: cluster.RuntimeHandler, Certificates: cluster.API, Node: nodeSource{cluster},
 		Images: image.Importing{Store: images, Folder: cfg.ImportDir}, Users: images,
-		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit,
+		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit, CSI: drivers.csi,
 		Devices: drivers.devices, DeviceHolders: drivers.devices.Holders(),
 	}, cfg.Log)
-	health, err = newHealth(cfg, cluster, desired, manager, images, traffic)
+	health, err = newHealth(cfg, cluster, desired, manager, drivers.csi, images, traffic)
 	return &workloads{manager, permits, health}, err
 }
 

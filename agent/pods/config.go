@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -76,6 +77,8 @@ type Parts struct {
 	Links   Links
 	// Certificates is needed only by pods that mount trust bundles or pod certificates.
 	Certificates volume.Certificates
+	// CSI is needed only by pods with CSI volumes.
+	CSI *csi.Node
 	// RuntimeHandler is the handler that a RuntimeClass names. Errors are the API's. Nil knows no class.
 	RuntimeHandler func(ctx context.Context, class string) (string, error)
 	// Node has the labels, taints and extended resources that new pods must fit. Nil checks none of these.

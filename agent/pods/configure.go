@@ -38,7 +38,7 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	if err := s.state.makeMessageFile(f.ID); err != nil {
 		return request, creation, err
 	}
-	mounts, err := s.box.files.mounts(pod, c, s.volumes.places, env, s.state.messageFile(f.ID))
+	mounts, err := s.box.files.mounts(ctx, pod, c, s.volumes.places, env, s.state.messageFile(f.ID))
 	if errors.Is(err, volume.ErrNotInImage) {
 		return request, creation, err
 	}
@@ -53,6 +53,11 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	if err != nil {
 		return request, config, err
 	}
+	disks, err := blockDevices(pod, c, s.volumes.places)
+	if err != nil {
+		return request, config, err
+	}
+	devices.Nodes = slices.Concat(devices.Nodes, disks)
 	shm := s.box.files.shm()
 	if pod.Spec.HostIPC {
 		shm = "/dev/shm"

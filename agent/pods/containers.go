@@ -54,9 +54,9 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 	if wait, err := s.restartAll(ctx, pod); wait > 0 || err != nil {
 		return wait, err
 	}
-	wait, err := s.volumes.keep(ctx, pod)
-	if err != nil {
-		return 0, err
+	wait, ready, err := s.volumes.keep(ctx, pod)
+	if !ready {
+		return wait, err
 	}
 	if err := s.resizePod(ctx, pod, false); err != nil {
 		return 0, err

@@ -1,16 +1,13 @@
 package pods
 
 import (
-	"errors"
+	"context"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
-	"github.com/moby/sys/mountinfo"
 	"github.com/opencontainers/runtime-spec/specs-go"
-	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/pods/oci"
@@ -28,7 +25,7 @@ type podFiles struct {
 
 func (p *podFiles) etc(name string) string { return filepath.Join(p.dir, "etc", name) }
 
-// volumes is the folder of the pod's own volumes.
+// volumes is the folder of the pod's volume.Set.
 func (p *podFiles) volumes() string { return filepath.Join(p.dir, "volumes", "v") }
 
 func (p *podFiles) shm() string { return filepath.Join(p.dir, "volumes", "shm") }
@@ -71,7 +68,7 @@ func (p *podFiles) makeShm() error {
 }
 
 // mounts are those of one container: the pod's files, then its volumes, by their paths. volumes are by name.
-func (p *podFiles) mounts(pod *corev1.Pod, c *corev1.Container, volumes map[string]string, env *oci.Variables,
+func (p *podFiles) mounts(ctx context.Context, pod *corev1.Pod, c *corev1.Container, volumes map[string]string, env *oci.Variables,
 	message string) ([]specs.Mount, error) {
 	var out []specs.Mount
 	add := func(source, target string, options ...string) {
@@ -92,7 +89,7 @@ func (p *podFiles) mounts(pod *corev1.Pod, c *corev1.Container, volumes map[stri
 	if path := messagePath(c); !taken(path) {
 		add(message, path, "rw")
 	}
-	more, err := p.volumeMounts(pod, c, volumes, env)
+	more, err := p.volumeMounts(ctx, pod, c, volumes, env)
 	return append(out, more...), err
 }
 
@@ -102,29 +99,4 @@ func messagePath(c *corev1.Container) string {
 		return corev1.TerminationMessagePathDefault
 	}
 	return filepath.Clean("/" + c.TerminationMessagePath)
-}
-
-// unmountAll undoes every mount below the pod's folder, those mounted last first.
-func unmountAll(dir string) error {
-	real, err := filepath.EvalSymlinks(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	// A rejected pod has only its record. Reading the mount table takes time for each mount of every other pod.
-	if entries, err := os.ReadDir(real); err == nil && len(entries) == 1 && entries[0].Name() == recordName {
-		return nil
-	}
-	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(real))
-	if err != nil {
-		return err
-	}
-	for _, m := range slices.Backward(mounts) {
-		if err := unix.Unmount(m.Mountpoint, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil && !errors.Is(err, unix.EINVAL) {
-			return fmt.Errorf("unmount %s: %w", m.Mountpoint, err)
-		}
-	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -72,12 +73,12 @@ func (m *metrics) cgroupUpdated(began time.Time) {
 	m.cgroups.WithLabelValues("update").Observe(time.Since(began).Seconds())
 }
 
-func (m *metrics) volumeSetUp(v *corev1.Volume, began time.Time, err error) {
+func (m *metrics) volumeSetUp(plugin string, began time.Time, err error) {
 	result := "success"
 	if err != nil {
 		result = "fail-unknown"
 	}
-	m.storage.WithLabelValues(volume.Plugin(v), "volume_mount", result, "false").Observe(time.Since(began).Seconds())
+	m.storage.WithLabelValues(plugin, "volume_mount", result, "false").Observe(time.Since(began).Seconds())
 }
 
 // countedImages counts pulls.
@@ -106,6 +107,7 @@ type present struct {
 	sandbox, mounted bool
 	running, exited  int
 	volumes          []corev1.Volume
+	places           map[string]string // of the volumes
 }
 
 // countedStep takes a step, and counts it and its effects.
@@ -124,18 +126,18 @@ func (w *worker) countedStep(ctx, syncCtx context.Context) (time.Duration, error
 	wait, err := w.step(ctx, syncCtx)
 	w.m.metrics.steps.WithLabelValues(operation).Observe(time.Since(began).Seconds())
 	if pod, _ := w.state.desired(); pod != nil && w.state.rec != nil {
-		w.tally.update(w.m.metrics, pod, w.state.rec, began)
+		w.tally.update(w.m.metrics, pod, w.state.rec, maps.Clone(w.starter.volumes.places), began)
 	}
 	return wait, err
 }
 
 // update counts what has happened since the last step. The first call counts no events, because an earlier agent has done so.
-func (t *tally) update(m *metrics, pod *corev1.Pod, rec *podRecord, stepBegan time.Time) {
+func (t *tally) update(m *metrics, pod *corev1.Pod, rec *podRecord, places map[string]string, stepBegan time.Time) {
 	first := t.seen.IsZero()
 	if first {
 		t.seen, t.exits = stepBegan, map[string]int{}
 	}
-	now := present{sandbox: rec.Sandbox, mounted: rec.Volumes}
+	now := present{sandbox: rec.Sandbox, mounted: rec.Volumes, places: places}
 	if rec.Stage != terminated && !podrules.HasEnded(pod) {
 		now.volumes = pod.Spec.Volumes
 	}
@@ -199,7 +201,7 @@ func (m *Manager) Collect(out chan<- prometheus.Metric) {
 			sandboxes++
 		}
 		for i := range p.volumes {
-			plugin := volume.Plugin(&p.volumes[i])
+			plugin := volume.Plugin(&p.volumes[i], p.places[p.volumes[i].Name])
 			if wanted[plugin]++; p.mounted {
 				mounted[plugin]++
 			}

@@ -1,6 +1,7 @@
 package pods
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -17,7 +18,8 @@ import (
 )
 
 // volumeMounts are a container's volumes, a folder before what is mounted in it. volumes are their places by name.
-func (p *podFiles) volumeMounts(pod *corev1.Pod, c *corev1.Container, volumes map[string]string, env *oci.Variables) ([]specs.Mount, error) {
+func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.Container, volumes map[string]string,
+	env *oci.Variables) ([]specs.Mount, error) {
 	order := make([]int, len(c.VolumeMounts))
 	for i := range order {
 		order[i] = i
@@ -31,6 +33,9 @@ func (p *podFiles) volumeMounts(pod *corev1.Pod, c *corev1.Container, volumes ma
 		source, ok := volumes[m.Name]
 		if !ok {
 			return nil, fmt.Errorf("volume %q is not in the pod", m.Name)
+		}
+		if volume.IsDevice(source) {
+			return nil, fmt.Errorf("volume %q is in volumeMounts, but its claim has volumeMode Block", m.Name)
 		}
 		// An earlier release may have stored such a pod.
 		if r := m.RecursiveReadOnly; r != nil && *r != corev1.RecursiveReadOnlyDisabled && !m.ReadOnly && !readOnlyVolume(pod, m.Name) {
@@ -46,7 +51,7 @@ func (p *podFiles) volumeMounts(pod *corev1.Pod, c *corev1.Container, volumes ma
 			if ofImage(pod, m.Name) {
 				bind = volume.ImageSubPath
 			}
-			if err := bind(source, sub, at); err != nil {
+			if err := bind(ctx, source, sub, at); err != nil {
 				return nil, fmt.Errorf("failed to prepare subPath for volumeMount %q of container %q: %w", m.Name, c.Name, err)
 			}
 			source = at
@@ -55,8 +60,11 @@ func (p *podFiles) volumeMounts(pod *corev1.Pod, c *corev1.Container, volumes ma
 		if !filepath.IsAbs(target) {
 			target = "/" + target
 		}
-		out = append(out, specs.Mount{Destination: target, Type: "bind", Source: source,
-			Options: []string{"rbind", access(m, readOnlyVolume(pod, m.Name)), propagation(m)}})
+		options := []string{"rbind", access(m, readOnlyVolume(pod, m.Name)), propagation(m)}
+		if v := findVolume(pod, m.Name); v != nil && volume.External(v) { // with rw, runc would clear ro, nosuid and noexec
+			options = slices.DeleteFunc(options, func(o string) bool { return o == "rw" })
+		}
+		out = append(out, specs.Mount{Destination: target, Type: "bind", Source: source, Options: options})
 	}
 	return out, nil
 }

@@ -1,11 +1,10 @@
 package pods
 
 import (
-	"path/filepath"
-
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/agent/volume"
 )
 
 // NetworkNamespace is the file of a pod's own network namespace. It exists while the pod has a sandbox.
@@ -14,6 +13,6 @@ func (m *Manager) NetworkNamespace(uid types.UID) string {
 }
 
 // VolumeDir is where the node mounts a volume of a pod that is made of a claim.
-func (m *Manager) VolumeDir(uid types.UID, volume string) string {
-	return filepath.Join((&podFiles{dir: podDir(m.cfg.DataDir, uid)}).volumes(), volume)
+func (m *Manager) VolumeDir(uid types.UID, name string) string {
+	return volume.Place((&podFiles{dir: podDir(m.cfg.DataDir, uid)}).volumes(), name)
 }

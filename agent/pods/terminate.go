@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -24,12 +25,14 @@ import (
 
 // terminator takes a pod from syncing through terminating to terminated.
 type terminator struct {
-	m        *Manager
-	state    *podState
-	box      *sandbox
-	killer   *containerKiller
-	writer   *statusWriter
-	finished bool // the object's deletion was sent to the API
+	m       *Manager
+	state   *podState
+	box     *sandbox
+	killer  *containerKiller
+	volumes *volume.Set
+	writer  *statusWriter
+	// unpublished says that the CSI volumes are gone, and finished that the object's deletion was sent to the API.
+	unpublished, finished bool
 }
 
 // 1. Why a pod ends.
@@ -311,7 +314,7 @@ func (t *terminator) release(ctx context.Context) error {
 	if err := t.state.releaseDevices(ctx); err != nil { // before the volumes, which may hang
 		return err
 	}
-	if err := t.releaseDisk(); err != nil {
+	if err := t.releaseDisk(ctx); err != nil {
 		return err
 	}
 	failpoint.Here(failpoint.DiskReleased)
@@ -333,8 +336,8 @@ func (t *terminator) release(ctx context.Context) error {
 	return nil
 }
 
-// releaseDisk removes everything but the record.
-func (t *terminator) releaseDisk() error {
+// releaseDisk removes everything but the record and the CSI volumes.
+func (t *terminator) releaseDisk(ctx context.Context) error {
 	entries, err := os.ReadDir(filepath.Join(t.state.data, "c"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -344,7 +347,7 @@ func (t *terminator) releaseDisk() error {
 			return err
 		}
 	}
-	if err := unmountAll(t.state.data); err != nil {
+	if err := t.volumes.Unmount(ctx, t.state.data); err != nil {
 		return err
 	}
 	for _, name := range []string{"c", "volumes", "etc", "message"} {
@@ -361,11 +364,15 @@ func (t *terminator) releaseDisk() error {
 // object is gone. A static pod does not wait for the API, because the next pod of its name must start without a server.
 func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gone bool) (time.Duration, error) {
 	t.m.allocations.remove(t.state.uid)
-	if gone || t.state.cameBack(pod) {
+	err := t.unpublish(ctx)
+	if err == nil && (gone || t.state.cameBack(pod)) {
 		return 0, t.forget()
 	}
 	if t.writer.done() {
 		t.state.closeDone()
+	}
+	if err != nil {
+		return 0, err
 	}
 	if pod.DeletionTimestamp == nil || !oci.Static(pod) && (t.finished || !t.writer.done()) {
 		return forever, nil
@@ -376,6 +383,18 @@ func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gon
 	failpoint.Here(failpoint.Finished)
 	t.finished = true
 	return forever, nil
+}
+
+// unpublish comes after the last status was handed over, so a driver that hangs keeps no Job from completing.
+func (t *terminator) unpublish(ctx context.Context) error {
+	if t.unpublished {
+		return nil
+	}
+	err := t.volumes.Unpublish(ctx)
+	if t.unpublished = err == nil; err != nil && ctx.Err() == nil {
+		t.state.event("volumes", corev1.EventTypeWarning, "FailedUnmount", "The pod stays until its volumes are unmounted: "+err.Error())
+	}
+	return err
 }
 
 // forget removes the pod's last files and ends its worker.

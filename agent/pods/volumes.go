@@ -2,6 +2,7 @@ package pods
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"sync/atomic"
@@ -10,7 +11,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/agent/volume/csi"
 )
 
 // unsupported says what a pod asks for that this node cannot do, or nothing.
@@ -20,13 +23,6 @@ func unsupported(pod *corev1.Pod) string {
 			return fmt.Sprintf("volume %q: %s", pod.Spec.Volumes[i].Name, why)
 		}
 	}
-	for _, list := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
-		for i := range list {
-			if len(list[i].VolumeDevices) > 0 {
-				return fmt.Sprintf("container %q: volumeDevices are not supported on this node", list[i].Name)
-			}
-		}
-	}
 	return ""
 }
 
@@ -34,6 +30,22 @@ func unsupported(pod *corev1.Pod) string {
 func readOnlyVolume(pod *corev1.Pod, name string) bool {
 	v := findVolume(pod, name)
 	return v != nil && volume.ReadOnly(v)
+}
+
+// blockDevices are the container's volumeDevices.
+func blockDevices(pod *corev1.Pod, c *corev1.Container, places map[string]string) (nodes []oci.DeviceNode, err error) {
+	for _, d := range c.VolumeDevices {
+		// Of a folder, the container would get every device that the pod has made there.
+		if !volume.IsDevice(places[d.Name]) {
+			return nil, fmt.Errorf("volume %q is in volumeDevices, but its claim does not have volumeMode Block", d.Name)
+		}
+		node := oci.DeviceNode{HostPath: places[d.Name], Path: d.DevicePath}
+		if readOnlyVolume(pod, d.Name) {
+			node.Permissions = "r"
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes, nil
 }
 
 // volumeKeeper makes a pod's volumes, and keeps them up to date.
@@ -54,35 +66,46 @@ type volumeKeeper struct {
 }
 
 // keep makes the volumes if they are not there, or brings them up to date when it is time or the pod has changed. It says
-// when it must be called again.
-func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
+// when it must be called again. Until the volumes are ready, no container may start.
+func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) (wait time.Duration, ready bool, err error) {
 	if wanted := k.refresh.Load(); wanted != k.refreshing {
 		k.refreshing, k.next = wanted, time.Now()
 		k.set.ForgetTokens()
 	}
 	if k.places == nil || !sameFields(k.shown, pod) || !k.next.IsZero() && !time.Now().Before(k.next) {
-		if err := k.make(ctx, pod); err != nil {
-			return 0, err
+		switch err := k.make(ctx, pod); {
+		case errors.Is(err, errMounting):
+			return forever, false, nil
+		case errors.Is(err, csi.ErrAttachLimit):
+			k.state.rec.Facts.Failure = &status.Failure{Reason: "VolumeAttachmentLimitExceeded", Message: "Pod was rejected: " + err.Error()}
+			return 0, false, nil
+		case err != nil:
+			return 0, false, err
 		}
 	}
 	if k.next.IsZero() {
-		return forever, nil
+		return forever, true, nil
 	}
-	return max(time.Until(k.next), 0), nil
+	return max(time.Until(k.next), 0), true, nil
 }
+
+// errMounting means that the set wakes the worker when a volume is mounted, or has failed.
+var errMounting = errors.New("a volume is being mounted")
 
 // make fails only while there is a volume without files: an API that is away must not keep a container that had all of
 // them from being restarted. (A tmpfs is lost with the machine's power.)
 func (k *volumeKeeper) make(ctx context.Context, pod *corev1.Pod) error {
 	made, err := k.set.Make(ctx, pod, k.fields(pod))
 	switch {
+	case made.Pending && (err == nil || k.state.rec.Volumes && !made.Empty):
+		return errMounting
 	case err == nil && !k.state.rec.Volumes:
 		k.state.rec.Volumes = true
 		if err := k.state.save(); err != nil {
 			return err
 		}
 	case err != nil && (!k.state.rec.Volumes || made.Empty):
-		k.state.event("volumes", corev1.EventTypeWarning, "FailedMount", err.Error())
+		k.state.event("volumes", corev1.EventTypeWarning, "FailedMount", "Unable to attach or mount volumes: "+err.Error())
 		return err
 	case err != nil && ctx.Err() != nil:
 		return ctx.Err()

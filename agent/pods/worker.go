@@ -53,8 +53,9 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 	retry := backoff{first: m.cfg.Timing.Retry, most: m.cfg.Timing.RetryMax}
 	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}, deadline: loadShimDeadline(state.runs, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
-	volumes := &volumeKeeper{state: state, cfg: &m.cfg, refresh: &m.refresh,
-		set: volume.New(box.files.volumes(), m.parts.Sources, m.parts.Certificates).Observed(m.metrics.volumeSetUp)}
+	shared := volume.Node{Source: m.parts.Sources, Certificates: m.parts.Certificates, CSI: m.parts.CSI, Paths: m.cfg.Paths,
+		Observe: m.metrics.volumeSetUp}
+	volumes := &volumeKeeper{state: state, cfg: &m.cfg, refresh: &m.refresh, set: volume.New(shared, uid, box.files.volumes(), state.wakeUp, log)}
 	writer := &statusWriter{cluster: m.parts.Cluster, log: log, settled: state.wakeUp, kick: make(chan struct{}, 1), retry: retry}
 	images := &puller{
 		images: countedImages{m.parts.Images, m.metrics}, timing: m.cfg.Timing, auth: pullSecrets(m.parts.Sources, log),
@@ -66,7 +67,7 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 			running: map[probeKey]context.CancelFunc{}, results: map[probeKey]probe.State{}},
 		starter: &starter{m: m, state: state, box: box, volumes: volumes, killer: killer, puller: images,
 			hooks: map[string]*hookRun{}, retryAt: map[string]time.Time{}, failed: map[string]*corev1.ContainerStateWaiting{}},
-		terminator: &terminator{m: m, state: state, box: box, killer: killer, writer: writer},
+		terminator: &terminator{m: m, state: state, box: box, killer: killer, volumes: volumes.set, writer: writer},
 	}
 }
 
@@ -91,6 +92,7 @@ func (w *worker) update(pod *corev1.Pod) {
 func (w *worker) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer w.state.group.Wait()
+	defer w.starter.volumes.set.Stop()
 	defer w.state.closeDone()
 	defer w.state.logs.close()
 	defer cancel()
@@ -246,7 +248,7 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 		w.state.silent = true
 		rec.Stage = terminating // nothing runs, so that it is released at once
 	}
-	if err := w.terminator.releaseDisk(); err != nil {
+	if err := w.terminator.releaseDisk(ctx); err != nil {
 		return err
 	}
 	if !w.state.silent {

@@ -3,6 +3,8 @@ package stats
 import (
 	"context"
 	"log/slog"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // claimsLinger is how many intervals the claims are measured after the last request.
@@ -23,6 +26,8 @@ type Claim struct {
 	Volume, Name string
 	// Dir is where the volume is mounted. The claim is not measured while nothing is mounted there.
 	Dir string
+	// Usage asks the volume's driver instead. It is nil for a volume without a driver.
+	Usage func(context.Context) (*nodestats.FS, error)
 }
 
 // claims measures the volumes of claims in the background, and only while clients ask for them.
@@ -31,6 +36,7 @@ type claims struct {
 	log   *slog.Logger
 	asked chan struct{}                                    // holds one request
 	last  atomic.Pointer[map[types.UID][]nodestats.Volume] // nil while nothing is measured
+	busy  sync.Map                                         // the folders of claims whose call has not returned
 
 	// The rest belongs to run.
 	sizes    map[folder]size
@@ -72,9 +78,9 @@ func (c *claims) run(ctx context.Context) {
 			}
 		}
 		// The free space is published first, because a walk may take long.
-		if shared := c.measure(); len(shared) > 0 && !time.Now().Before(c.nextWalk) {
+		if shared := c.measure(ctx); len(shared) > 0 && !time.Now().Before(c.nextWalk) {
 			c.walk(ctx, shared)
-			c.measure()
+			c.measure(ctx)
 		}
 		due = time.After(diskRounds * c.cfg.Interval)
 	}
@@ -82,25 +88,23 @@ func (c *claims) run(ctx context.Context) {
 
 // measure publishes the file systems of all claims. It returns the volumes that are only a folder of their file system.
 // These use what the last walk has found.
-func (c *claims) measure() (shared map[folder]string) {
+func (c *claims) measure(ctx context.Context) (shared map[folder]string) {
 	shared = map[folder]string{}
 	all := map[types.UID][]nodestats.Volume{}
 	var whole map[uint64]bool
 	for _, pod := range c.cfg.Pods() {
 		for _, claim := range c.cfg.Claims(pod) {
-			var st unix.Statx_t
-			err := unix.Statx(unix.AT_FDCWD, claim.Dir, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_INO|unix.STATX_MNT_ID|unix.STATX_TYPE, &st)
-			fs := fileSystem(claim.Dir)
-			if err != nil || fs == nil || st.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 || st.Mode&unix.S_IFMT != unix.S_IFDIR {
+			found := c.look(ctx, claim)
+			fs := found.fs
+			if fs == nil {
 				continue
 			}
-			if whole == nil {
+			if whole == nil && claim.Usage == nil {
 				whole = c.wholeFileSystems()
 			}
-			if !whole[st.Mnt_id] {
-				id := folder{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}
-				shared[id], fs.UsedBytes, fs.InodesUsed = claim.Dir, nil, nil
-				if s, ok := c.sizes[id]; ok {
+			if claim.Usage == nil && !whole[found.mount] {
+				shared[found.id], fs.UsedBytes, fs.InodesUsed = claim.Dir, nil, nil
+				if s, ok := c.sizes[found.id]; ok {
 					used := s.told(metav1.Time{})
 					fs.UsedBytes, fs.InodesUsed = used.UsedBytes, used.InodesUsed
 				}
@@ -113,15 +117,51 @@ func (c *claims) measure() (shared map[folder]string) {
 	return shared
 }
 
+// claimWait is how long one claim may delay the measuring of the others.
+const claimWait = 5 * time.Second
+
+// mounted is a claim's file system. fs is nil if that is unknown.
+type mounted struct {
+	fs    *nodestats.FS
+	id    folder
+	mount uint64
+}
+
+// look asks the claim's driver or its file system. A claim that hangs is left out until its last call has returned.
+func (c *claims) look(ctx context.Context, claim Claim) mounted {
+	if _, busy := c.busy.LoadOrStore(claim.Dir, true); busy {
+		return mounted{}
+	}
+	wait, cancel := context.WithTimeout(ctx, claimWait)
+	defer cancel()
+	found, err := mounts.Await(wait, func() (mounted, error) {
+		defer c.busy.Delete(claim.Dir)
+		if claim.Usage != nil {
+			fs, err := claim.Usage(ctx)
+			return mounted{fs: fs}, err
+		}
+		var st unix.Statx_t
+		err := unix.Statx(unix.AT_FDCWD, claim.Dir, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_INO|unix.STATX_MNT_ID|unix.STATX_TYPE, &st)
+		if err != nil || st.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 || st.Mode&unix.S_IFMT != unix.S_IFDIR {
+			return mounted{}, nil
+		}
+		return mounted{fileSystem(claim.Dir), folder{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}, st.Mnt_id}, nil
+	})
+	if err != nil && ctx.Err() == nil {
+		c.log.Warn("a claim is not measured", "claim", claim.Name, "error", err)
+	}
+	return found
+}
+
 // wholeFileSystems returns the IDs of the mounts that show all of their file system.
 func (c *claims) wholeFileSystems() map[uint64]bool {
-	mounts, err := mountinfo.GetMounts(nil)
+	table, err := mountinfo.GetMounts(nil)
 	if err != nil {
 		c.log.Warn("all claims are measured file by file", "error", err)
 	}
 	whole := map[uint64]bool{}
-	for _, m := range mounts {
-		whole[uint64(m.ID)] = m.Root == "/"
+	for _, m := range table {
+		whole[uint64(m.ID)] = m.Root == "/" || strings.HasPrefix(m.FSType, "nfs") // a walk would load the server
 	}
 	return whole
 }

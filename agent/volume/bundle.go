@@ -45,14 +45,18 @@ func setUpFiles(medium func(dir string) error, gather func(context.Context, *bun
 	return func(ctx context.Context, r request) (string, time.Time, error) {
 		b := &bundle{set: r.set, pod: r.pod, volume: r.volume.Name, files: map[string]file{}, next: time.Now().Add(reread + rand.N(spread))}
 		b.room = r.set.roomFor(b.volume)
-		if err := gather(ctx, b, r); err != nil {
-			return r.dir, b.next, err
+		dir, err := r.home()
+		if err != nil {
+			return dir, b.next, err
 		}
-		if err := medium(r.dir); err != nil {
-			return r.dir, b.next, err
+		if err := gather(ctx, b, r); err != nil {
+			return dir, b.next, err
+		}
+		if err := medium(dir); err != nil {
+			return dir, b.next, err
 		}
 		r.set.sizes[b.volume] = r.set.roomFor(b.volume) - b.room
-		return r.dir, b.next, write(r.dir, b.files, fsGroup(r.pod))
+		return dir, b.next, write(dir, b.files, fsGroup(r.pod))
 	}
 }
 

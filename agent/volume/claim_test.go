@@ -35,13 +35,13 @@ func claimSource(name string) corev1.VolumeSource {
 
 func TestAClaimIsMounted(t *testing.T) {
 	f := newFixture(t, claimSource("c"))
-	if _, err := f.set.Make(t.Context(), f.pod, nil); err == nil {
+	if _, err := f.try(); err == nil {
 		t.Fatal("a claim without a volume was mounted")
 	}
 	data := t.TempDir()
 	testkit.Must(t, os.WriteFile(filepath.Join(data, "kept"), []byte("before"), 0o600))
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(data)}
-	made, err := f.set.Make(t.Context(), f.pod, nil)
+	made, err := f.try()
 	testkit.Must(t, err)
 	if text, err := os.ReadFile(filepath.Join(made.Places["v0"], "kept")); err != nil || string(text) != "before" {
 		t.Errorf("read %q, %v", text, err)
@@ -50,7 +50,7 @@ func TestAClaimIsMounted(t *testing.T) {
 	asked := f.asked
 	f.restart()
 	f.fail = errors.New("away")
-	if made, err := f.set.Make(t.Context(), f.pod, nil); err != nil || made.Empty || f.asked != asked {
+	if made, err := f.try(); err != nil || made.Empty || f.asked != asked {
 		t.Errorf("made %+v, %v; asked %d times", made, err, f.asked-asked)
 	}
 }
@@ -67,13 +67,13 @@ func TestAVolumeIsNeverAPeerOfItsSource(t *testing.T) {
 		return dir
 	}
 	f, data, elsewhere := newFixture(t, claimSource("c")), shared(), t.TempDir()
-	f.dir = shared()
+	f.node.Paths.Kubelet = shared()
 	f.restart()
-	testkit.Must(t, unix.Mount(f.dir, elsewhere, "", unix.MS_BIND, ""))
+	testkit.Must(t, unix.Mount(f.node.Paths.Kubelet, elsewhere, "", unix.MS_BIND, ""))
 	t.Cleanup(func() { testkit.Must(t, unix.Unmount(elsewhere, unix.MNT_DETACH)) })
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(data)}
 	made := f.make()
-	for _, place := range []string{made.Places["v0"], filepath.Join(elsewhere, "v0")} {
+	for _, place := range []string{made.Places["v0"], filepath.Join(elsewhere, "pods/uid/volumes/kubernetes.io~local-volume/v")} {
 		mounts, err := mountinfo.GetMounts(mountinfo.SingleEntryFilter(place))
 		testkit.Must(t, err)
 		if len(mounts) != 1 {
@@ -83,6 +83,7 @@ func TestAVolumeIsNeverAPeerOfItsSource(t *testing.T) {
 			t.Errorf("%s: its propagation is %q", place, how)
 		}
 	}
+	f.remove()
 }
 
 func TestWhatOfAClaimCannotBeMounted(t *testing.T) {
@@ -97,7 +98,7 @@ func TestWhatOfAClaimCannotBeMounted(t *testing.T) {
 	} {
 		f := newFixture(t, claimSource("c"))
 		f.volumes = map[string]*corev1.PersistentVolume{"c": pv}
-		made, err := f.set.Make(t.Context(), f.pod, nil)
+		made, err := f.try()
 		if err == nil || !strings.Contains(err.Error(), want) || !made.Empty {
 			t.Errorf("%s: %v, %+v", want, err, made)
 		}
@@ -113,7 +114,7 @@ func TestTheGroupGetsTheVolume(t *testing.T) {
 	group, policy := int64(4321), corev1.FSGroupChangeOnRootMismatch
 	f.pod.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: &group, FSGroupChangePolicy: &policy}
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(data)}
-	_, err := f.set.Make(t.Context(), f.pod, nil)
+	_, err := f.try()
 	testkit.Must(t, err)
 	owned := func(path string) (gid uint32, mode os.FileMode) {
 		info, err := os.Lstat(path)
@@ -131,7 +132,7 @@ func TestTheGroupGetsTheVolume(t *testing.T) {
 	// The root is right, so nothing below it is looked at.
 	testkit.Must(t, os.Chown(filepath.Join(data, "sub", "file"), -1, 0))
 	testkit.Must(t, unix.Unmount(filepath.Join(f.dir, "v0"), unix.MNT_DETACH))
-	_, err = f.set.Make(t.Context(), f.pod, nil)
+	_, err = f.try()
 	testkit.Must(t, err)
 	if gid, _ := owned(filepath.Join(data, "sub", "file")); gid != 0 {
 		t.Error("all of the volume was changed again")
@@ -161,7 +162,7 @@ func TestTheGroupGetsAVolumeThatChanges(t *testing.T) {
 		}
 		removed <- os.Remove(name(files - 2))
 	}()
-	_, err := f.set.Make(t.Context(), f.pod, nil)
+	_, err := f.try()
 	testkit.Must(t, errors.Join(err, <-removed))
 	if !given(files - 1) {
 		t.Error("the files behind one that went are not the group's")
@@ -173,7 +174,7 @@ func part(t *testing.T, root, sub string) (string, error) {
 	testkit.RequireRoot(t)
 	at := filepath.Join(t.TempDir(), "parts", "0")
 	t.Cleanup(func() { _ = unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) })
-	return at, volume.SubPath(root, sub, at)
+	return at, volume.SubPath(t.Context(), root, sub, at)
 }
 
 func TestSubPath(t *testing.T) {
@@ -204,7 +205,7 @@ func TestSubPath(t *testing.T) {
 		t.Errorf("the file is %q, %v", text, err)
 	}
 	// Again, as for the next attempt of a container: one mount takes the place of the other.
-	testkit.Must(t, volume.SubPath(root, "a", at))
+	testkit.Must(t, volume.SubPath(t.Context(), root, "a", at))
 	testkit.Must(t, unix.Unmount(at, unix.MNT_DETACH))
 	if yes, err := mountinfo.Mounted(at); err != nil || yes {
 		t.Errorf("mounts pile up: %v", err)
@@ -256,7 +257,7 @@ func TestNothingEscapesFromASubPathThatIsSwapped(t *testing.T) {
 	for range 300 {
 		at := filepath.Join(t.TempDir(), "0")
 		for _, sub := range []string{"dir", "dir/sub"} {
-			if err := volume.SubPath(root, sub, at); err == nil {
+			if err := volume.SubPath(t.Context(), root, sub, at); err == nil {
 				if _, err := os.Stat(filepath.Join(at, "secret")); err == nil {
 					t.Error("the outside is mounted")
 				}
@@ -345,7 +346,7 @@ func TestMemoryIsBoundedByWhatThePodMayHave(t *testing.T) {
 		}
 		f := newFixture(t, corev1.VolumeSource{EmptyDir: source})
 		f.pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: quantity(test.pod)}
-		made, err := f.set.Make(t.Context(), f.pod, nil)
+		made, err := f.try()
 		testkit.Must(t, err)
 		var stat unix.Statfs_t
 		testkit.Must(t, unix.Statfs(made.Places["v0"], &stat))

@@ -7,8 +7,9 @@ import (
 )
 
 var configMapType = volumeType{
-	name: "configMap",
-	is:   func(v *corev1.Volume) bool { return v.ConfigMap != nil },
+	name:   "configMap",
+	plugin: "configmap",
+	is:     func(v *corev1.Volume) bool { return v.ConfigMap != nil },
 	setUp: setUpFiles(disk, func(ctx context.Context, b *bundle, r request) error {
 		v := r.volume.ConfigMap
 		return b.fromConfigMap(ctx, v.Name, v.Items, v.DefaultMode, v.Optional)
@@ -18,7 +19,7 @@ var configMapType = volumeType{
 }
 
 func (b *bundle) fromConfigMap(ctx context.Context, name string, items []corev1.KeyToPath, mode *int32, optional *bool) error {
-	m, err := b.set.source.ConfigMap(ctx, b.pod.Namespace, name)
+	m, err := b.set.node.Source.ConfigMap(ctx, b.pod.Namespace, name)
 	if err != nil && !optionalMissing(err, optional) {
 		return err
 	}

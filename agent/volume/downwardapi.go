@@ -7,8 +7,9 @@ import (
 )
 
 var downwardAPIType = volumeType{
-	name: "downwardAPI",
-	is:   func(v *corev1.Volume) bool { return v.DownwardAPI != nil },
+	name:   "downwardAPI",
+	plugin: "downward-api",
+	is:     func(v *corev1.Volume) bool { return v.DownwardAPI != nil },
 	setUp: setUpFiles(memory, func(_ context.Context, b *bundle, r request) error {
 		return b.downward(r.volume.DownwardAPI.Items, r.volume.DownwardAPI.DefaultMode, r.fields)
 	}),

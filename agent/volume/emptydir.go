@@ -15,12 +15,13 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
+const emptyDirPlugin = "empty-dir"
+
 var emptyDirType = volumeType{
-	name: "emptyDir",
-	is:   func(v *corev1.Volume) bool { return v.EmptyDir != nil },
-	setUp: func(_ context.Context, r request) (string, time.Time, error) {
-		return r.dir, time.Time{}, makeEmptyDir(r.dir, r.volume.EmptyDir, r.pod)
-	},
+	name:   "emptyDir",
+	plugin: emptyDirPlugin,
+	is:     func(v *corev1.Volume) bool { return v.EmptyDir != nil },
+	setUp:  setUpEmptyDir,
 	onDisk: func(v *corev1.Volume) bool { return v.EmptyDir.Medium == corev1.StorageMediumDefault },
 	unsupported: func(v *corev1.Volume) string {
 		if strings.HasPrefix(string(v.EmptyDir.Medium), string(corev1.StorageMediumHugePages)) {
@@ -28,6 +29,22 @@ var emptyDirType = volumeType{
 		}
 		return ""
 	},
+}
+
+// setUpEmptyDir keeps a volume on the disk in the agent's data folder, whose free space eviction watches. The kubelet folder only
+// shows that volume.
+func setUpEmptyDir(ctx context.Context, r request) (place string, _ time.Time, err error) {
+	v := r.volume.EmptyDir
+	if v.Medium == corev1.StorageMediumMemory {
+		if place, err = r.home(); err == nil {
+			err = makeEmptyDir(place, v, r.pod)
+		}
+		return place, time.Time{}, err
+	}
+	if err = makeEmptyDir(r.entry, v, r.pod); err == nil {
+		err = bind(ctx, r.entry, r.set.volumeDir(emptyDirPlugin, r.volume.Name))
+	}
+	return r.entry, time.Time{}, err
 }
 
 func makeEmptyDir(dir string, v *corev1.EmptyDirVolumeSource, pod *corev1.Pod) error {

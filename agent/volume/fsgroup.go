@@ -1,6 +1,8 @@
 package volume
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -8,6 +10,8 @@ import (
 	"syscall"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // What a volume's files and folders get in their modes besides what they have.
@@ -15,6 +19,15 @@ const (
 	groupFile   = 0o660
 	groupFolder = 0o770
 )
+
+// applyFSGroup gives the files in dir to the pod's fsGroup, if it has one.
+func applyFSGroup(ctx context.Context, pod *corev1.Pod, dir string) error {
+	group := fsGroup(pod)
+	if group == nil {
+		return nil
+	}
+	return mounts.Do(ctx, func() error { return give(ctx, dir, *group, changePolicy(pod)) })
+}
 
 func changePolicy(pod *corev1.Pod) corev1.PodFSGroupChangePolicy {
 	if sc := pod.Spec.SecurityContext; sc != nil && sc.FSGroupChangePolicy != nil {
@@ -26,7 +39,7 @@ func changePolicy(pod *corev1.Pod) corev1.PodFSGroupChangePolicy {
 // give makes all that is in the folder the group's, to read and to write, and what is made there later too. With
 // OnRootMismatch it looks at the folder alone, and leaves everything if that is right. The folder itself comes last, so that
 // one that is right stands for all that is in it. Links are not followed.
-func give(dir string, group int64, policy corev1.PodFSGroupChangePolicy) error {
+func give(ctx context.Context, dir string, group int64, policy corev1.PodFSGroupChangePolicy) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -40,7 +53,7 @@ func give(dir string, group int64, policy corev1.PodFSGroupChangePolicy) error {
 		return nil
 	}
 	err = fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
-		if err == nil && path != "." {
+		if err = cmp.Or(ctx.Err(), err); err == nil && path != "." {
 			err = giveOne(root, path, group)
 		}
 		if errors.Is(err, fs.ErrNotExist) { // it went while we looked; what follows is still there
@@ -48,7 +61,10 @@ func give(dir string, group int64, policy corev1.PodFSGroupChangePolicy) error {
 		}
 		return err
 	})
-	return errors.Join(err, giveOne(root, ".", group))
+	if err != nil {
+		return err
+	}
+	return giveOne(root, ".", group)
 }
 
 func given(info fs.FileInfo, group int64) bool {

@@ -11,14 +11,26 @@ import (
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
+const hostPathPlugin = "host-path"
+
 var hostPathType = volumeType{
-	name: "hostPath",
-	is:   func(v *corev1.Volume) bool { return v.HostPath != nil },
-	setUp: func(_ context.Context, r request) (string, time.Time, error) {
-		return r.volume.HostPath.Path, time.Time{}, checkHostPath(r.volume.HostPath)
+	name:   "hostPath",
+	plugin: hostPathPlugin,
+	is:     func(v *corev1.Volume) bool { return v.HostPath != nil },
+	setUp: func(ctx context.Context, r request) (string, time.Time, error) {
+		path, err := r.set.hostPath(ctx, r.volume.HostPath)
+		return path, time.Time{}, err
 	},
+}
+
+// hostPath checks or makes a path of the node, and returns its real path.
+func (s *Set) hostPath(ctx context.Context, v *corev1.HostPathVolumeSource) (string, error) {
+	real := &corev1.HostPathVolumeSource{Path: s.node.Paths.OnMachine(v.Path), Type: v.Type}
+	return real.Path, mounts.Do(ctx, func() error { return checkHostPath(real) })
 }
 
 func checkHostPath(v *corev1.HostPathVolumeSource) error {

@@ -3,8 +3,7 @@ package volume
 import (
 	"context"
 	"errors"
-	"fmt"
-	"path/filepath"
+	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -13,6 +12,7 @@ import (
 
 var imageType = volumeType{
 	name:     "image",
+	plugin:   "image",
 	is:       OfImage,
 	setUp:    func(context.Context, request) (string, time.Time, error) { return "", time.Time{}, nil },
 	readOnly: always,
@@ -26,22 +26,12 @@ var ErrNotInImage = errors.New("not in the image")
 func OfImage(v *corev1.Volume) bool { return v.Image != nil }
 
 // ImageSubPath binds a part of an image, as SubPath does of other volumes, and makes nothing that is missing.
-func ImageSubPath(image, sub, at string) error {
-	if err := checkSubPath(sub); err != nil {
-		return err
-	}
-	root, err := openVolume(image)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	found, err := resolve(root, filepath.Clean(sub), 0)
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
-		err = ErrNotInImage
-	}
-	if err != nil {
-		return fmt.Errorf("subPath %q: %w", sub, err)
-	}
-	defer found.Close()
-	return bindFound(found, at)
+func ImageSubPath(ctx context.Context, image, sub, at string) error {
+	return bindBelow(ctx, image, sub, at, func(root *os.File, sub string) (*os.File, error) {
+		found, err := resolve(root, sub, 0)
+		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
+			err = ErrNotInImage
+		}
+		return found, err
+	})
 }

@@ -6,8 +6,9 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // disk is the medium of what may be on a disk, memory that of what may not.
@@ -21,9 +22,8 @@ func MountTmpfs(dir, options string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	mounted, err := mountinfo.Mounted(dir)
-	if err != nil || mounted {
-		return err
+	if mounts.At(dir) {
+		return nil
 	}
 	mount := func(options string) error {
 		return unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options)

@@ -42,7 +42,7 @@ func (b *bundle) podCertificate(ctx context.Context, source int, want *corev1.Po
 		b.set.credentials[id] = c
 	}
 	if !now.Before(c.renew) {
-		if err := c.advance(ctx, b.set.certificates, b.pod, want); err != nil && !now.Before(c.expires) {
+		if err := c.advance(ctx, b.set.node.Certificates, b.pod, want); err != nil && !now.Before(c.expires) {
 			return err
 		}
 		if !now.Before(c.renew) {

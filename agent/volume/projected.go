@@ -11,8 +11,9 @@ import (
 )
 
 var projectedType = volumeType{
-	name: "projected",
-	is:   func(v *corev1.Volume) bool { return v.Projected != nil },
+	name:   "projected",
+	plugin: "projected",
+	is:     func(v *corev1.Volume) bool { return v.Projected != nil },
 	setUp: setUpFiles(memory, func(ctx context.Context, b *bundle, r request) error {
 		return b.projected(ctx, r.volume.Projected, r.fields)
 	}),
@@ -106,7 +107,7 @@ func (b *bundle) hold(ctx context.Context, key sourceKey, want *corev1.ServiceAc
 	if want.ExpirationSeconds != nil {
 		lifetime = time.Duration(*want.ExpirationSeconds) * time.Second
 	}
-	token, err := b.set.source.Token(ctx, b.pod, want.Audience, lifetime)
+	token, err := b.set.node.Source.Token(ctx, b.pod, want.Audience, lifetime)
 	switch {
 	case err == nil:
 		held = heldToken{token, renewal(now, token, lifetime)}

@@ -7,8 +7,9 @@ import (
 )
 
 var secretType = volumeType{
-	name: "secret",
-	is:   func(v *corev1.Volume) bool { return v.Secret != nil },
+	name:   "secret",
+	plugin: "secret",
+	is:     func(v *corev1.Volume) bool { return v.Secret != nil },
 	setUp: setUpFiles(memory, func(ctx context.Context, b *bundle, r request) error {
 		v := r.volume.Secret
 		return b.fromSecret(ctx, v.SecretName, v.Items, v.DefaultMode, v.Optional)
@@ -18,7 +19,7 @@ var secretType = volumeType{
 }
 
 func (b *bundle) fromSecret(ctx context.Context, name string, items []corev1.KeyToPath, mode *int32, optional *bool) error {
-	s, err := b.set.source.Secret(ctx, b.pod.Namespace, name)
+	s, err := b.set.node.Source.Secret(ctx, b.pod.Namespace, name)
 	if err != nil && !optionalMissing(err, optional) {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"time"
 
@@ -11,6 +12,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/nodepaths"
+	"github.com/holt-project/holt/agent/volume/csi"
 )
 
 // Source is what volumes are filled from. An object that does not exist is an error for which apierrors.IsNotFound holds.
@@ -48,21 +53,34 @@ const (
 	spread = 10 * time.Second
 )
 
-// Set is the volumes of one pod.
-type Set struct {
-	dir          string
-	source       Source
-	certificates Certificates
-	tokens       map[sourceKey]heldToken
-	credentials  map[sourceKey]*credential
-	sizes        map[string]int // of the written files, by volume
-	observe      func(*corev1.Volume, time.Time, error)
+// Node is what the volumes of all pods share.
+type Node struct {
+	Source Source
+	// Certificates is needed only by pods that mount trust bundles or pod certificates, and CSI only by pods with such volumes.
+	Certificates Certificates
+	CSI          *csi.Node
+	Paths        nodepaths.Paths
+	// Observe is called after each attempt to set up or update a volume, from any goroutine.
+	Observe func(plugin string, began time.Time, err error)
 }
 
-// New makes the set of a pod whose volumes are below dir, a folder of its own.
-func New(dir string, source Source, certificates Certificates) *Set {
-	return &Set{dir: dir, source: source, certificates: certificates,
-		tokens: map[sourceKey]heldToken{}, credentials: map[sourceKey]*credential{}, sizes: map[string]int{}}
+// Set is the volumes of one pod.
+type Set struct {
+	node            Node
+	pod             types.UID
+	dir, kubeletDir string
+	wake            func()
+	log             *slog.Logger
+	jobs            map[string]*job // by volume
+	tokens          map[sourceKey]heldToken
+	credentials     map[sourceKey]*credential
+	sizes           map[string]int // of the written files, by volume
+}
+
+// New makes the set of a pod. dir is a folder of its own, in the agent's data. Any goroutine calls wake when Make has news.
+func New(node Node, pod types.UID, dir string, wake func(), log *slog.Logger) *Set {
+	return &Set{node: node, pod: pod, dir: dir, kubeletDir: filepath.Join(node.Paths.Pods(), string(pod)), wake: wake, log: log,
+		jobs: map[string]*job{}, tokens: map[sourceKey]heldToken{}, credentials: map[sourceKey]*credential{}, sizes: map[string]int{}}
 }
 
 // ForgetTokens makes the next Make ask for new tokens. The files keep the old tokens until it gets them.
@@ -74,23 +92,30 @@ type Made struct {
 	Places map[string]string
 	// Next is when Make has to be called again; zero is never.
 	Next time.Time
-	// Empty says that a volume of files could not be made, and has none of an earlier time either; or that a claim's is not
-	// mounted.
+	// Empty says that a volume of files could not be made, and has none of an earlier time either; or that an external volume
+	// could not be mounted.
 	Empty bool
+	// Pending says that an external volume is still being mounted. The set calls wake when that has ended.
+	Pending bool
 }
 
-// Make makes the pod's volumes, or brings them up to date. With an error, what could be made is.
+// Make makes the pod's volumes, or brings them up to date. With an error, what could be made is. The goroutines of
+// external volumes run until ctx ends, or until Stop.
 func (s *Set) Make(ctx context.Context, pod *corev1.Pod, fields Fields) (Made, error) {
 	made := Made{Places: map[string]string{}}
 	var errs []error
 	for i := range pod.Spec.Volumes {
 		v := &pod.Spec.Volumes[i]
-		t := typeOf(v)
-		place, next, err := s.setUp(ctx, t, request{set: s, pod: pod, volume: v, dir: filepath.Join(s.dir, v.Name), fields: fields})
-		made.Places[v.Name] = place
-		if err != nil {
+		t, began := typeOf(v), time.Now()
+		place, next, err := t.setUp(ctx, request{set: s, pod: pod, volume: v, kind: t, entry: filepath.Join(s.dir, v.Name), fields: fields})
+		if made.Places[v.Name] = place; !t.external {
+			s.node.Observe(t.pluginAt(place), began, err)
+		}
+		if err == errPending {
+			made.Pending = true
+		} else if err != nil {
 			errs = append(errs, fmt.Errorf("volume %q: %w", v.Name, err))
-			made.Empty = made.Empty || t.usable != nil && !t.usable(place)
+			made.Empty = made.Empty || t.external || t.usable != nil && !t.usable(place)
 		}
 		if !next.IsZero() && (made.Next.IsZero() || next.Before(made.Next)) {
 			made.Next = next

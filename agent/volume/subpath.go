@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -8,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // resolveTries bounds how often a path is resolved anew because somebody renames its folders meanwhile.
@@ -19,24 +22,37 @@ const beneath = unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS
 // SubPath binds what sub names in the volume to the path at, which is our own. Folders that are missing are made, with the
 // mode of the volume itself. The pod's processes may change the volume at any time, so what was found is held open and
 // mounted by its descriptor; no name is looked up twice.
-func SubPath(volume, sub, at string) error {
+func SubPath(ctx context.Context, volume, sub, at string) error {
+	return bindBelow(ctx, volume, sub, at, func(root *os.File, sub string) (*os.File, error) {
+		found, err := resolve(root, sub, 0)
+		if errors.Is(err, unix.ENOENT) {
+			return makeBelow(root, sub)
+		}
+		return found, err
+	})
+}
+
+// bindBelow mounts what find opens in the volume.
+func bindBelow(ctx context.Context, volume, sub, at string, find func(root *os.File, sub string) (*os.File, error)) error {
 	if err := checkSubPath(sub); err != nil {
 		return err
 	}
-	root, err := openVolume(volume)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	found, err := resolve(root, filepath.Clean(sub), 0)
-	if errors.Is(err, unix.ENOENT) {
-		found, err = makeBelow(root, filepath.Clean(sub))
-	}
+	found, err := openToBind(ctx, func() (*os.File, error) {
+		root, err := openVolume(volume)
+		if err != nil {
+			return nil, err
+		}
+		defer root.Close()
+		return find(root, filepath.Clean(sub))
+	})
 	if err != nil {
 		return fmt.Errorf("subPath %q: %w", sub, err)
 	}
 	defer found.Close()
-	return bindFound(found, at)
+	if err := clearTarget(ctx, at); err != nil {
+		return err
+	}
+	return found.bind(at, unix.MountAttr{})
 }
 
 func checkSubPath(sub string) error {
@@ -48,17 +64,6 @@ func checkSubPath(sub string) error {
 
 func openVolume(dir string) (*os.File, error) {
 	return os.OpenFile(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-}
-
-// bindFound mounts what a path has led to.
-func bindFound(found *os.File, at string) error {
-	if err := clearTarget(at); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
-		return err
-	}
-	return bindFile(found, at)
 }
 
 // resolve opens a path in the folder, without any right to its content.
@@ -130,10 +135,10 @@ func makeIn(dir *os.File, name string, like os.FileInfo) (*os.File, error) {
 }
 
 // clearTarget takes away what an earlier attempt of the container had mounted.
-func clearTarget(at string) error {
-	for mounted(at) {
-		if err := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
-			return fmt.Errorf("unmount %s: %w", at, err)
+func clearTarget(ctx context.Context, at string) error {
+	for mounts.At(at) {
+		if err := mounts.Detach(ctx, at); err != nil {
+			return err
 		}
 	}
 	if err := os.Remove(at); err != nil && !errors.Is(err, os.ErrNotExist) {

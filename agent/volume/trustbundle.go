@@ -17,7 +17,7 @@ import (
 
 // trustBundle adds one file with the certificates of the selected bundles, each once and without comments.
 func (b *bundle) trustBundle(ctx context.Context, want *corev1.ClusterTrustBundleProjection, mode *int32) error {
-	selected, err := selectBundles(ctx, b.set.certificates, want)
+	selected, err := selectBundles(ctx, b.set.node.Certificates, want)
 	if err != nil {
 		return err
 	}

@@ -20,12 +20,16 @@ var volumeTypes = []*volumeType{
 	&imageType,
 	&claimType,
 	&ephemeralType,
+	&nfsType,
+	&csiType,
 }
 
-// volumeType holds all that differs between types of volumes. name, is and setUp are required.
+// volumeType holds all that differs between types of volumes. name, plugin, is and setUp are required.
 type volumeType struct {
-	// name is the type's field in a pod's volume.
-	name string
+	// name is the type's field in a pod's volume, and plugin the kubelet's name for the type.
+	name, plugin string
+	// external types depend on a server, a driver or a device. Their setUp is made by inJob.
+	external bool
 	// is reports whether a volume has this type. The other functions get only such volumes.
 	is    func(*corev1.Volume) bool
 	setUp setUpFunc
@@ -37,7 +41,7 @@ type volumeType struct {
 }
 
 // setUpFunc makes or updates a volume, and must be safe to repeat. It returns the path that containers mount, also with an
-// error, and when to call it again (zero is never). The pod's end unmounts and removes everything in request.dir.
+// error, and when to call it again (zero is never). The pod's end unmounts the place, if it is in the kubelet's layout.
 type setUpFunc func(context.Context, request) (place string, next time.Time, err error)
 
 // request names the volume to set up.
@@ -45,14 +49,16 @@ type request struct {
 	set    *Set
 	pod    *corev1.Pod
 	volume *corev1.Volume
-	dir    string // reserved for the volume; it may not exist yet
+	kind   *volumeType
+	entry  string // the volume's entry in the set's folder; it may not exist yet
 	fields Fields
 }
 
 // unknownType stands for all types that are not in the table.
 var unknownType = volumeType{
+	plugin: "unsupported",
 	setUp: func(_ context.Context, r request) (string, time.Time, error) {
-		return r.dir, time.Time{}, errors.New("the type of the volume is not supported on this node")
+		return r.entry, time.Time{}, errors.New("the type of the volume is not supported on this node")
 	},
 	unsupported: func(*corev1.Volume) string {
 		var names []string
@@ -79,6 +85,9 @@ func ReadOnly(v *corev1.Volume) bool {
 	t := typeOf(v)
 	return t.readOnly != nil && t.readOnly(v)
 }
+
+// External reports whether a server, a driver or an administrator decides the flags of the volume's mount.
+func External(v *corev1.Volume) bool { return typeOf(v).external }
 
 // OnDisk reports whether the volume counts towards the pod's ephemeral storage.
 func OnDisk(v *corev1.Volume) bool {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -69,6 +71,8 @@ type fixture struct {
 	*testing.T
 	*source
 	dir    string
+	node   volume.Node
+	woken  chan struct{}
 	set    *volume.Set
 	signer signer
 	pod    *corev1.Pod
@@ -79,19 +83,58 @@ func newFixture(t *testing.T, sources ...corev1.VolumeSource) *fixture {
 	testkit.RequireRoot(t)
 	f := &fixture{T: t, dir: t.TempDir(), source: &source{maps: map[string]*corev1.ConfigMap{}, secrets: map[string]*corev1.Secret{}},
 		pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "p"}, Spec: corev1.PodSpec{Containers: []corev1.Container{{}}}}}
+	f.pod.UID, f.woken = "uid", make(chan struct{}, 1)
+	f.node = volume.Node{Source: f.source, Certificates: &f.signer, Paths: nodepaths.Paths{Kubelet: t.TempDir()}, Observe: func(string, time.Time, error) {}}
 	f.restart()
+	t.Cleanup(f.remove)
 	for i, s := range sources {
 		name := fmt.Sprintf("v%d", i)
 		f.pod.Spec.Volumes = append(f.pod.Spec.Volumes, corev1.Volume{Name: name, VolumeSource: s})
-		t.Cleanup(func() { // fails where nothing is mounted
-			_ = unix.Unmount(filepath.Join(f.dir, name), unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
-		})
+		c := &f.pod.Spec.Containers[0]
+		c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: name})
 	}
 	return f
 }
 
 // restart forgets what the agent knows.
-func (f *fixture) restart() { f.set = volume.New(f.dir, f.source, &f.signer) }
+func (f *fixture) restart() {
+	if f.set != nil {
+		f.set.Stop()
+	}
+	f.set = volume.New(f.node, f.pod.UID, f.dir, func() {
+		select {
+		case f.woken <- struct{}{}:
+		default:
+		}
+	}, slog.New(slog.DiscardHandler))
+}
+
+func (f *fixture) inKubelet(path string) string { return filepath.Join(f.node.Paths.Pods(), "uid", path) }
+
+// remove ends the pod, and checks that nothing is left in the kubelet folder.
+func (f *fixture) remove() {
+	f.Helper()
+	testkit.Must(f.T, f.set.Unmount(context.Background(), f.dir))
+	testkit.Must(f.T, f.set.Unpublish(context.Background()))
+	if left, _ := os.ReadDir(f.node.Paths.Pods()); len(left) > 0 {
+		f.Errorf("left in the kubelet folder: %v", left)
+	}
+}
+
+// try makes the volumes, and waits for the first attempt of each. After a failure, the next call starts anew.
+func (f *fixture) try() (volume.Made, error) {
+	for {
+		made, err := f.set.Make(f.Context(), f.pod, field)
+		if made.Pending {
+			<-f.woken
+			continue
+		}
+		if err != nil {
+			f.set.Stop()
+		}
+		return made, err
+	}
+}
 
 func field(item *corev1.DownwardAPIVolumeFile) (string, error) {
 	return "value of " + item.FieldRef.FieldPath, nil
@@ -99,7 +142,7 @@ func field(item *corev1.DownwardAPIVolumeFile) (string, error) {
 
 func (f *fixture) make() volume.Made {
 	f.Helper()
-	made, err := f.set.Make(f.Context(), f.pod, field)
+	made, err := f.try()
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -174,7 +217,7 @@ func TestConfigMap(t *testing.T) {
 	f.maps["m"] = &corev1.ConfigMap{Data: map[string]string{"a": "1", "b": "2"}, BinaryData: map[string][]byte{"c": {0, 1}}}
 	made := f.make()
 	f.want(map[string]string{"a": "1", "b": "2", "c": "\x00\x01"})
-	if made.Places["v0"] != filepath.Join(f.dir, "v0") || made.Next.IsZero() {
+	if made.Places["v0"] != f.inKubelet("volumes/kubernetes.io~configmap/v0") || made.Next.IsZero() {
 		t.Errorf("%+v", made)
 	}
 	info, err := os.Stat(filepath.Join(f.dir, "v0", "a"))
@@ -423,8 +466,8 @@ func TestAnEmptyDirIsFinishedAfterACrash(t *testing.T) {
 }
 
 func TestWhatCannotBeMounted(t *testing.T) {
-	if why := volume.Unsupported(&corev1.Volume{VolumeSource: corev1.VolumeSource{NFS: &corev1.NFSVolumeSource{}}}); why == "" {
-		t.Error("nfs")
+	if why := volume.Unsupported(&corev1.Volume{VolumeSource: corev1.VolumeSource{ISCSI: &corev1.ISCSIVolumeSource{}}}); why == "" {
+		t.Error("iscsi")
 	}
 	if why := volume.Unsupported(&corev1.Volume{VolumeSource: projected(corev1.VolumeProjection{Secret: &corev1.SecretProjection{}})}); why != "" {
 		t.Error(why)

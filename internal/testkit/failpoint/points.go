@@ -37,6 +37,16 @@ const (
 	ClaimsUnprepared Point = "claims-unprepared"
 )
 
+// The steps of a CSI volume. Each but the noted ones is right after the driver's answer.
+const (
+	StageNoted   Point = "stage-noted"
+	Staged       Point = "staged"
+	PublishNoted Point = "publish-noted"
+	Published    Point = "published"
+	Unpublished  Point = "unpublished"
+	Unstaged     Point = "unstaged"
+)
+
 // The steps of an image that is pulled, and of one that is removed.
 const (
 	LayerBegun     Point = "layer-begun"

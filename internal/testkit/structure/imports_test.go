@@ -28,6 +28,7 @@ var agentSiblings = map[string][]string{
 	"agent/pods":      {"agent/shim", "agent/image", "agent/volume"}, // what to run, what is in the image, where it is mounted
 	"agent/shutdown":  {"agent/pods"},                                // as eviction
 	"agent/stats":     {"agent/shim"},                                // its package cgroup reads what groups take
+	"agent/volume":    {"agent/plugins"},                             // CSI drivers register there
 	"agent/streams":   {"agent/shim"},                                // exec and attach end at the shim
 }
 

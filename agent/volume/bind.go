@@ -1,0 +1,99 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
+)
+
+// opened is a file or folder to bind. Nobody can put something else in its place.
+type opened struct {
+	*os.File
+	dir bool
+}
+
+// openToBind calls open, and learns what it has opened. The file system may hang, so it gives up when ctx ends.
+func openToBind(ctx context.Context, open func() (*os.File, error)) (opened, error) {
+	return mounts.Await(ctx, func() (opened, error) {
+		f, err := open()
+		if err != nil {
+			return opened{}, err
+		}
+		info, err := f.Stat()
+		if err != nil {
+			f.Close()
+			return opened{}, err
+		}
+		return opened{f, info.IsDir()}, nil
+	})
+}
+
+// bind shows source at a path of the agent, unless something is mounted there. Later mounts in source appear there too. The
+// reverse does not hold, so removing a pod's volumes never removes a mount of the node.
+func bind(ctx context.Context, source, at string, options ...string) error {
+	if mounts.At(at) {
+		return nil
+	}
+	f, err := openToBind(ctx, func() (*os.File, error) { return os.OpenFile(source, unix.O_PATH|unix.O_CLOEXEC, 0) })
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return f.bind(at, bindAttributes(options))
+}
+
+func (f opened) bind(at string, attributes unix.MountAttr) error {
+	if err := makeTarget(at, f.dir); err != nil {
+		return err
+	}
+	tree, err := unix.OpenTree(int(f.Fd()), "", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_EMPTY_PATH|unix.AT_RECURSIVE)
+	if err != nil {
+		return fmt.Errorf("bind %s: %w", f.Name(), err)
+	}
+	defer unix.Close(tree)
+	// The tree gets its place only when it is no peer of the source, so a killed agent leaves no unfinished mount.
+	for _, attributes.Propagation = range []uint64{unix.MS_SLAVE, unix.MS_SHARED} {
+		if err := unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attributes); err != nil {
+			return fmt.Errorf("set the attributes of the mount of %s: %w", f.Name(), err)
+		}
+	}
+	if err := unix.MoveMount(tree, "", unix.AT_FDCWD, at, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
+		return fmt.Errorf("bind %s at %s: %w", f.Name(), at, err)
+	}
+	return nil
+}
+
+// bindAttributes translates the mount options that a bind mount can have. Others belong to the file system, as in mount(8).
+func bindAttributes(options []string) (a unix.MountAttr) {
+	flags := map[string]uint64{"ro": unix.MOUNT_ATTR_RDONLY, "nosuid": unix.MOUNT_ATTR_NOSUID, "nodev": unix.MOUNT_ATTR_NODEV,
+		"noexec": unix.MOUNT_ATTR_NOEXEC, "nodiratime": unix.MOUNT_ATTR_NODIRATIME}
+	times := map[string]uint64{"noatime": unix.MOUNT_ATTR_NOATIME, "relatime": unix.MOUNT_ATTR_RELATIME, "strictatime": unix.MOUNT_ATTR_STRICTATIME}
+	for option := range strings.SplitSeq(strings.Join(options, ","), ",") {
+		a.Attr_set |= flags[option]
+		if mode, ok := times[option]; ok {
+			a.Attr_set, a.Attr_clr = a.Attr_set&^unix.MOUNT_ATTR__ATIME|mode, unix.MOUNT_ATTR__ATIME
+		}
+	}
+	return a
+}
+
+// makeTarget makes an empty file or folder to mount on, in folders of the agent.
+func makeTarget(at string, dir bool) error {
+	if dir {
+		return os.MkdirAll(at, 0o755)
+	}
+	if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(at, os.O_RDONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}

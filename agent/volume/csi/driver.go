@@ -1,0 +1,164 @@
+package csi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	storagev1 "k8s.io/api/storage/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/agent/plugins"
+	"github.com/holt-project/holt/internal/grpc"
+)
+
+const (
+	// callTimeout is the kubelet's limit for one call.
+	callTimeout = 2 * time.Minute
+	// registrationWait is how long a volume waits for its driver without an error. The drivers register just after the agent's start.
+	registrationWait = 3 * time.Second
+)
+
+// driver is one registration of a CSI driver.
+type driver struct {
+	name, endpoint string
+	client         *grpc.Client
+
+	// The rest is guarded by Node.announcing.
+	info      infoAnswer
+	announced bool
+	// nextInfo is when the driver is asked for its limit of volumes again. Zero means never.
+	nextInfo time.Time
+}
+
+func (d *driver) call(ctx context.Context, method string, request, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := d.client.Call(ctx, "/csi.v1.Node/"+method, request, answer); err != nil {
+		return fmt.Errorf("%s of the CSI driver %s: %w", method, d.name, err)
+	}
+	return nil
+}
+
+// capabilities asks each time, because a driver can be upgraded while its registrar keeps running.
+func (d *driver) capabilities(ctx context.Context) (map[capability]bool, error) {
+	var answer capabilitiesAnswer
+	err := d.call(ctx, "NodeGetCapabilities", grpc.Empty{}, &answer)
+	can := map[capability]bool{}
+	for _, c := range answer.Capabilities {
+		can[c.RPC.Type] = true
+	}
+	return can, err
+}
+
+func (d *driver) readInfo(ctx context.Context) (info infoAnswer, err error) {
+	if err = d.call(ctx, "NodeGetInfo", grpc.Empty{}, &info); err == nil && info.NodeID == "" {
+		err = fmt.Errorf("NodeGetInfo of the CSI driver %s: the node ID is empty", d.name)
+	}
+	return info, err
+}
+
+// refused reports whether a call has failed for good, so that the driver no longer works on it. The codes are the kubelet's.
+func refused(err error) bool {
+	status := grpc.StatusOf(err)
+	return status.Answered && !slices.Contains([]grpc.Code{
+		grpc.Canceled, grpc.DeadlineExceeded, grpc.Unavailable, grpc.ResourceExhausted, grpc.Aborted}, status.Code)
+}
+
+// Register implements plugins.Handler. It succeeds without a server, and Run then announces the driver later.
+func (n *Node) Register(ctx context.Context, p plugins.Plugin) error {
+	if problems := validation.IsDNS1123Subdomain(strings.ToLower(p.Name)); len(problems) > 0 {
+		return fmt.Errorf("the name %q of the CSI driver: %s", p.Name, problems[0])
+	}
+	if !slices.ContainsFunc(p.Versions, regexp.MustCompile(`^v?1\.\d`).MatchString) {
+		return fmt.Errorf("the CSI driver %s has the versions %q, and the agent needs 1.x", p.Name, p.Versions)
+	}
+	d := &driver{name: p.Name, endpoint: p.Endpoint, client: grpc.Dial(p.Endpoint)}
+	info, err := d.readInfo(ctx)
+	if err != nil {
+		d.client.Close()
+		return err
+	}
+	d.info = info
+	ctx, cancel := context.WithTimeout(ctx, registrationWait)
+	defer cancel()
+	err = n.announcing.with(ctx, func() error {
+		err := n.announce(ctx, d)
+		if err == nil {
+			n.add(d) // before Run can take the announcement for a stale one
+		}
+		return err
+	})
+	if errors.Is(err, errTopology) || apierrors.IsInvalid(err) {
+		d.client.Close()
+		return err
+	}
+	if err != nil {
+		n.add(d)
+	}
+	return nil
+}
+
+func (n *Node) add(d *driver) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.drivers, n.seen[d.name] = append(n.drivers, d), true
+	close(n.registered)
+	n.registered = make(chan struct{})
+	n.wakeUp()
+}
+
+// Deregister implements plugins.Handler.
+func (n *Node) Deregister(_ context.Context, p plugins.Plugin) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if i := slices.IndexFunc(n.drivers, func(d *driver) bool { return d.name == p.Name && d.endpoint == p.Endpoint }); i >= 0 {
+		n.drivers[i].client.Close()
+		n.drivers = slices.Delete(n.drivers, i, i+1)
+	}
+	n.wakeUp()
+}
+
+// currentDrivers returns the newest registration of each name, and a channel that is closed at the next registration.
+func (n *Node) currentDrivers() (map[string]*driver, <-chan struct{}) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	byName := map[string]*driver{}
+	for _, d := range n.drivers {
+		byName[d.name] = d
+	}
+	return byName, n.registered
+}
+
+// driver finds a registered driver, and waits a moment for it.
+func (n *Node) driver(ctx context.Context, name string) (*driver, error) {
+	for timeout := time.After(registrationWait); ; {
+		drivers, registered := n.currentDrivers()
+		if d := drivers[name]; d != nil {
+			return d, nil
+		}
+		select {
+		case <-registered:
+		case <-timeout:
+			return nil, fmt.Errorf("driver name %s not found in the list of registered CSI drivers; see that its pod runs on the node %s",
+				name, n.cfg.Name)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// driverSpec reads a CSIDriver. A driver without that object has the empty spec, whose fields mean their defaults.
+func (n *Node) driverSpec(ctx context.Context, name string) (storagev1.CSIDriverSpec, error) {
+	var object storagev1.CSIDriver
+	err := n.cfg.API.Get(ctx, driversGVR, "", name, &object)
+	if apierrors.IsNotFound(err) {
+		err = nil
+	}
+	return object.Spec, err
+}

@@ -1,0 +1,124 @@
+package csi
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/mounts"
+)
+
+// Plugin is the kubelet's name for the folders of CSI volumes. NAME is that of the PersistentVolume, or of an inline volume.
+//
+//	pods/UID/volumes/kubernetes.io~csi/NAME/vol_data.json     the record of a published volume
+//	pods/UID/volumes/kubernetes.io~csi/NAME/mount             its target path
+//	plugins/kubernetes.io/csi/DRIVER/HASH/vol_data.json       the record of a staged volume
+//	plugins/kubernetes.io/csi/DRIVER/HASH/globalmount         its staging path
+//	plugins/kubernetes.io/csi/volumeDevices/publish/NAME/UID  the target path of a block volume
+//	plugins/kubernetes.io/csi/volumeDevices/staging/NAME      its staging path
+const Plugin = "kubernetes.io~csi"
+
+const recordName = "vol_data.json"
+
+// volumeID identifies a volume among those of all drivers. The keys are the kubelet's, which backup tools read.
+type volumeID struct {
+	Driver string `json:"driverName"`
+	Handle string `json:"volumeHandle"`
+}
+
+// record has all that is needed to undo a publication or a staging. The paths are real paths.
+type record struct {
+	volumeID
+	Name string `json:"specVolID"`
+	Mode string `json:"volumeLifecycleMode"`
+	// Attachment names the VolumeAttachment, if the driver attaches volumes.
+	Attachment string `json:"attachmentID,omitempty"`
+	// Staging is empty if the driver does not stage the volume.
+	Staging string `json:"stagingPath,omitempty"`
+	Target  string `json:"targetPath,omitempty"`
+}
+
+func (n *Node) pluginDir(parts ...string) string {
+	return filepath.Join(n.cfg.Paths.Plugins(), "kubernetes.io", "csi", filepath.Join(parts...))
+}
+
+func (n *Node) stageDir(id volumeID) string {
+	return n.pluginDir(id.Driver, fmt.Sprintf("%x", sha256.Sum256([]byte(id.Handle))))
+}
+
+// publishDir with an empty name is the folder of all CSI volumes of the pod.
+func (n *Node) publishDir(pod types.UID, name string) string {
+	return filepath.Join(n.cfg.Paths.Pods(), string(pod), "volumes", Plugin, name)
+}
+
+// paths returns where a driver stages and publishes a volume.
+func (n *Node) paths(v *Volume) (staging, target string) {
+	if v.block() {
+		return n.pluginDir("volumeDevices", "staging", v.Name()), n.pluginDir("volumeDevices", "publish", v.Name(), string(v.Pod.UID))
+	}
+	return filepath.Join(n.stageDir(v.id()), "globalmount"), filepath.Join(n.publishDir(v.Pod.UID, v.Name()), "mount")
+}
+
+// readRecord returns nil without an error if the folder has no record.
+func readRecord(dir string) (*record, error) {
+	file := filepath.Join(dir, recordName)
+	data, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	r := &record{}
+	if err == nil {
+		err = json.Unmarshal(data, r)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the record %s is unreadable: %w; unmount the volume by hand, and remove the file", file, err)
+	}
+	return r, nil
+}
+
+// write puts the record into dir, unless the same record is there. It reports whether dir had no record.
+func (r record) write(dir string) (fresh bool, err error) {
+	old, err := readRecord(dir)
+	switch {
+	case err != nil || old != nil && *old == r:
+		return false, err
+	case old != nil && old.volumeID != r.volumeID:
+		return false, fmt.Errorf("the pod has another CSI volume with the name %q; rename its inline volume", r.Name)
+	}
+	data, err := json.Marshal(r)
+	if err = errors.Join(err, os.MkdirAll(dir, 0o750)); err != nil {
+		return false, err
+	}
+	return old == nil, datadir.WriteFile(filepath.Join(dir, recordName), data)
+}
+
+// forget removes a path that a driver has given up, then the record in dir, and then the folders of both if they are empty. Files
+// that the driver has left stay. It fails if the path is still mounted.
+func (n *Node) forget(dir, path string) error {
+	if mounts.At(path) {
+		return fmt.Errorf("the driver has left %s mounted; see the driver's log", path)
+	}
+	if err := os.Remove(path); errors.Is(err, unix.ENOTEMPTY) {
+		n.cfg.Log.Warn("a CSI driver has left files; remove them if they are not needed", "folder", path)
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, name := range []string{recordName + datadir.HalfSuffix, recordName} {
+		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	_ = unix.Rmdir(dir)
+	if parent := filepath.Dir(path); filepath.Base(parent) != "staging" { // other volumes may be about to use that folder
+		_ = unix.Rmdir(parent)
+	}
+	return nil
+}

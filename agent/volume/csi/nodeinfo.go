@@ -1,0 +1,185 @@
+package csi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+)
+
+// nodeIDAnnotation of a Node maps each driver to its ID of the node, as JSON. Here it also lists the drivers that may be in
+// the CSINode: a driver enters it first, and leaves it last.
+const nodeIDAnnotation = "csi.volume.kubernetes.io/nodeid"
+
+var errTopology = errors.New("detected topology value collision")
+
+// syncDrivers announces drivers that the cached Node lacks, and withdraws drivers that are gone. Until the start is over, it
+// leaves the drivers of the previous agent alone.
+func (n *Node) syncDrivers(ctx context.Context, cached *corev1.Node, startOver bool) error {
+	return n.announcing.with(ctx, func() (errs error) {
+		drivers, _ := n.currentDrivers()
+		ids := nodeIDs(cached)
+		for _, d := range drivers {
+			if !d.announced || ids[d.name] != d.info.NodeID {
+				errs = errors.Join(errs, n.announce(ctx, d))
+			} else if !d.nextInfo.IsZero() && time.Now().After(d.nextInfo) {
+				errs = errors.Join(errs, n.updateLimit(ctx, d))
+			}
+		}
+		for name := range ids {
+			n.mu.Lock()
+			seen := n.seen[name]
+			n.mu.Unlock()
+			if drivers[name] == nil && (seen || startOver) {
+				errs = errors.Join(errs, n.withdraw(ctx, name))
+			}
+		}
+		return errs
+	})
+}
+
+// updateLimit asks a driver again how many volumes the node can take. The caller holds announcing, so the call is short.
+func (n *Node) updateLimit(ctx context.Context, d *driver) error {
+	short, cancel := context.WithTimeout(ctx, registrationWait)
+	defer cancel()
+	info, err := d.readInfo(short)
+	if err != nil {
+		d.nextInfo = time.Now().Add(lastRetry)
+		return err
+	}
+	d.info.MaxVolumes = info.MaxVolumes
+	return n.announce(ctx, d)
+}
+
+// announce writes a driver's node ID, topology and limit into the Node and the CSINode.
+func (n *Node) announce(ctx context.Context, d *driver) error {
+	topology := d.info.Topology.Segments
+	node, err := n.changeNode(ctx, "", func(node *corev1.Node) error {
+		for key, value := range topology {
+			if old, ok := node.Labels[key]; ok && old != value {
+				return fmt.Errorf("%w: the CSI driver %s reports %s=%s, and the node has the value %q; correct the node's label",
+					errTopology, d.name, key, value, old)
+			}
+			metav1.SetMetaDataLabel(&node.ObjectMeta, key, value)
+		}
+		setNodeID(node, d.name, d.info.NodeID)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	entry := storagev1.CSINodeDriver{Name: d.name, NodeID: d.info.NodeID, TopologyKeys: slices.Sorted(maps.Keys(topology))}
+	if d.info.MaxVolumes > 0 {
+		entry.Allocatable = &storagev1.VolumeNodeResources{Count: new(int32(min(d.info.MaxVolumes, math.MaxInt32)))}
+	}
+	if err := n.setEntry(ctx, node, d.name, &entry); err != nil {
+		return err
+	}
+	spec, err := n.driverSpec(ctx, d.name)
+	d.announced, d.nextInfo = err == nil, time.Time{}
+	if seconds := ptr.Deref(spec.NodeAllocatableUpdatePeriodSeconds, 0); seconds > 0 {
+		d.nextInfo = time.Now().Add(time.Duration(min(seconds, math.MaxInt32)) * time.Second)
+	}
+	return err
+}
+
+// withdraw removes a driver from the CSINode and the annotation. Its labels stay, because volumes select nodes by them.
+func (n *Node) withdraw(ctx context.Context, name string) error {
+	if err := n.setEntry(ctx, nil, name, nil); err != nil {
+		return err
+	}
+	_, err := n.changeNode(ctx, "", func(node *corev1.Node) error { setNodeID(node, name, ""); return nil })
+	return err
+}
+
+// setEntry replaces a driver's entry in the CSINode, or removes it if entry is nil. The owner is needed for an entry.
+func (n *Node) setEntry(ctx context.Context, owner *corev1.Node, name string, entry *storagev1.CSINodeDriver) error {
+	return untilNoConflict(func() error {
+		object := &storagev1.CSINode{}
+		err := n.cfg.API.Get(ctx, csiNodesGVR, "", n.cfg.Name, object)
+		missing := apierrors.IsNotFound(err)
+		if err != nil && !missing {
+			return err
+		}
+		before := object.DeepCopy()
+		i := slices.IndexFunc(object.Spec.Drivers, func(e storagev1.CSINodeDriver) bool { return e.Name == name })
+		if i >= 0 && (entry == nil || object.Spec.Drivers[i].NodeID != entry.NodeID ||
+			!slices.Equal(object.Spec.Drivers[i].TopologyKeys, entry.TopologyKeys)) { // these two fields are immutable
+			object.Spec.Drivers, i = slices.Delete(object.Spec.Drivers, i, i+1), -1
+			if err := n.cfg.API.Update(ctx, csiNodesGVR, object, ""); err != nil {
+				return err
+			}
+		}
+		if entry == nil {
+			return nil
+		}
+		if i < 0 {
+			object.Spec.Drivers = append(object.Spec.Drivers, *entry)
+		} else {
+			object.Spec.Drivers[i] = *entry
+		}
+		object.Name, object.OwnerReferences = n.cfg.Name, []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: owner.Name, UID: owner.UID}}
+		switch {
+		case missing:
+			return n.cfg.API.Create(ctx, csiNodesGVR, object)
+		case equality.Semantic.DeepEqual(before, object):
+			return nil
+		}
+		return n.cfg.API.Update(ctx, csiNodesGVR, object, "")
+	})
+}
+
+func nodeIDs(node *corev1.Node) map[string]string {
+	var ids map[string]string
+	_ = json.Unmarshal([]byte(node.Annotations[nodeIDAnnotation]), &ids) // a damaged annotation is written again
+	return ids
+}
+
+// setNodeID removes the driver if id is empty.
+func setNodeID(node *corev1.Node, driver, id string) {
+	ids := map[string]string{}
+	maps.Copy(ids, nodeIDs(node))
+	if ids[driver] = id; id == "" {
+		delete(ids, driver)
+	}
+	text, _ := json.Marshal(ids)
+	if metav1.SetMetaDataAnnotation(&node.ObjectMeta, nodeIDAnnotation, string(text)); len(ids) == 0 {
+		delete(node.Annotations, nodeIDAnnotation)
+	}
+}
+
+// changeNode reads the Node, and writes it or its subresource if change has changed it.
+func (n *Node) changeNode(ctx context.Context, subresource string, change func(*corev1.Node) error) (node *corev1.Node, err error) {
+	err = untilNoConflict(func() error {
+		node = &corev1.Node{}
+		if err := n.cfg.API.Get(ctx, nodesGVR, "", n.cfg.Name, node); err != nil {
+			return err
+		}
+		before := node.DeepCopy()
+		if err := change(node); err != nil || equality.Semantic.DeepEqual(before, node) {
+			return err
+		}
+		return n.cfg.API.Update(ctx, nodesGVR, node, subresource)
+	})
+	return node, err
+}
+
+func untilNoConflict(write func() error) (err error) {
+	for range 10 {
+		if err = write(); !apierrors.IsConflict(err) {
+			break
+		}
+	}
+	return err
+}

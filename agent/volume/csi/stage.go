@@ -1,0 +1,161 @@
+package csi
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/internal/linux/mounts"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
+)
+
+// nodeVolume is a volume that pods of this node share, from the first attempt to publish it until it is unstaged.
+type nodeVolume struct {
+	id volumeID
+	// turn is held during each call that changes the volume, and guards its records.
+	turn turn
+
+	// The rest is guarded by Node.mu.
+	pods      map[types.UID]bool
+	inUse     bool // it belongs in the Node's volumesInUse
+	unstaging bool // unstageUnused runs
+}
+
+// volume finds or adds a volume. The caller holds mu.
+func (n *Node) volume(id volumeID) *nodeVolume {
+	if n.volumes[id] == nil {
+		n.volumes[id] = &nodeVolume{id: id, turn: newTurn(), pods: map[types.UID]bool{}}
+	}
+	return n.volumes[id]
+}
+
+// use keeps a volume staged until release.
+func (n *Node) use(id volumeID, pod types.UID) *nodeVolume {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	v := n.volume(id)
+	v.pods[pod] = true
+	return v
+}
+
+// release lets Run unstage the volumes that only this pod has used.
+func (n *Node) release(pod types.UID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, v := range n.volumes {
+		if v.pods[pod] {
+			delete(v.pods, pod)
+			n.wakeUp()
+		}
+	}
+}
+
+// stage is called for each pod, because the call is idempotent and a reboot undoes it. The caller holds the volume's turn.
+func (n *Node) stage(ctx context.Context, p *publication) error {
+	secrets, err := n.secrets(ctx, p.source.NodeStageSecretRef)
+	if err != nil {
+		return err
+	}
+	dir, staged := n.stageDir(p.id()), p.record
+	staged.Target = ""
+	if old, err := readRecord(dir); err == nil && old != nil { // perhaps for another PersistentVolume with this handle
+		staged.Staging, p.record.Staging = old.Staging, old.Staging
+	}
+	fresh, err := staged.write(dir)
+	if err = errors.Join(err, makeDir(staged.Staging)); err != nil {
+		return err
+	}
+	failpoint.Here(failpoint.StageNoted)
+	err = p.driver.call(ctx, "NodeStageVolume", stageRequest{
+		VolumeID: staged.Handle, PublishContext: p.context, StagingPath: n.cfg.Paths.ForPods(staged.Staging),
+		Capability: p.capability(), Secrets: secrets, VolumeContext: p.source.VolumeAttributes}, new(grpc.Empty))
+	if fresh && refused(err) {
+		return errors.Join(err, n.forget(dir, staged.Staging))
+	}
+	failpoint.Here(failpoint.Staged)
+	return err
+}
+
+// makeDir does not look at a folder that exists, because a file system that hangs may be mounted there.
+func makeDir(dir string) error {
+	if mounts.At(dir) {
+		return nil
+	}
+	return os.MkdirAll(dir, 0o750)
+}
+
+// takeUnused returns the volumes that need a goroutine of unstageUnused.
+func (n *Node) takeUnused() (unused []*nodeVolume) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, v := range n.volumes {
+		if len(v.pods) == 0 && !v.unstaging {
+			v.unstaging, unused = true, append(unused, v)
+		}
+	}
+	return unused
+}
+
+// unstageUnused tries until the volume is unstaged or used again, or ctx ends.
+func (n *Node) unstageUnused(ctx context.Context, v *nodeVolume) {
+	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
+		err := v.turn.with(ctx, func() error { return n.unstage(ctx, v) })
+		if err == nil {
+			break
+		}
+		if ctx.Err() == nil {
+			n.cfg.Log.Warn("a volume stays staged; it is tried again", "volume", v.id.Handle, "error", err)
+			n.cfg.Event(corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: n.cfg.Name, UID: types.UID(n.cfg.Name)},
+				corev1.EventTypeWarning, "FailedUnmount", "The volume "+v.id.Handle+" stays staged and attached: "+err.Error())
+		}
+		if !sleep.For(ctx, pause) {
+			return
+		}
+	}
+	n.wakeUp()
+}
+
+// unstage ends the unstaging if it returns nil. The caller holds the volume's turn.
+func (n *Node) unstage(ctx context.Context, v *nodeVolume) error {
+	n.mu.Lock()
+	v.unstaging = len(v.pods) == 0
+	unused := v.unstaging
+	n.mu.Unlock()
+	if !unused {
+		return nil
+	}
+	dir := n.stageDir(v.id)
+	r, err := readRecord(dir)
+	if r != nil {
+		err = n.undo(ctx, "NodeUnstageVolume", r, dir, r.Staging, failpoint.Unstaged)
+	}
+	if err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if v.inUse, v.unstaging = false, false; len(v.pods) == 0 {
+		delete(n.volumes, v.id)
+	}
+	return nil
+}
+
+// undo has the driver unstage or unpublish a path, and then removes the record in dir.
+func (n *Node) undo(ctx context.Context, method string, r *record, dir, path string, done failpoint.Point) error {
+	d, err := n.driver(ctx, r.Driver)
+	if err != nil {
+		return err
+	}
+	err = d.call(ctx, method, undoRequest{r.Handle, n.cfg.Paths.ForPods(path)}, new(grpc.Empty))
+	// A volume that no longer exists must not keep its pod for ever. forget checks that nothing is mounted.
+	if err != nil && grpc.StatusOf(err).Code != grpc.NotFound {
+		return err
+	}
+	failpoint.Here(done)
+	return n.forget(dir, path)
+}

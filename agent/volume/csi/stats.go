@@ -1,0 +1,41 @@
+package csi
+
+import (
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/nodestats"
+)
+
+// Usage asks the driver how full a published volume is. name is that of Volume.Name. It returns nil if the driver cannot tell.
+func (n *Node) Usage(ctx context.Context, pod types.UID, name string) (*nodestats.FS, error) {
+	r, err := readRecord(n.publishDir(pod, name))
+	if r == nil {
+		return nil, err
+	}
+	d, err := n.driver(ctx, r.Driver)
+	if err != nil {
+		return nil, err
+	}
+	if can, err := d.capabilities(ctx); !can[canMeasure] {
+		return nil, err
+	}
+	var answer statsAnswer
+	request := statsRequest{r.Handle, n.cfg.Paths.ForPods(r.Target), n.cfg.Paths.ForPods(r.Staging)}
+	if err := d.call(ctx, "NodeGetVolumeStats", request, &answer); err != nil {
+		return nil, err
+	}
+	fs := &nodestats.FS{Time: metav1.Now()}
+	for _, u := range answer.Usage {
+		available, total, used := uint64(max(u.Available, 0)), uint64(max(u.Total, 0)), uint64(max(u.Used, 0))
+		switch u.Unit {
+		case unitBytes:
+			fs.AvailableBytes, fs.CapacityBytes, fs.UsedBytes = &available, &total, &used
+		case unitInodes:
+			fs.InodesFree, fs.Inodes, fs.InodesUsed = &available, &total, &used
+		}
+	}
+	return fs, nil
+}

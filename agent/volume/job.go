@@ -1,0 +1,147 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/volume/csi"
+	"github.com/holt-project/holt/internal/linux/mounts"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+// A failed mount is repeated after firstRetry, doubling up to lastRetry.
+const firstRetry, lastRetry = 100 * time.Millisecond, 20 * time.Second
+
+// errPending is the state of a job before its first attempt has ended.
+var errPending = errors.New("the volume is being mounted")
+
+// job mounts one volume that depends on a server, a driver or a device. It runs beside the pod's worker, which stays responsive.
+type job struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+	result atomic.Pointer[jobResult]
+}
+
+type jobResult struct {
+	place string
+	err   error
+}
+
+// mountFunc mounts a volume, and must be safe to repeat. It returns soon after ctx has ended.
+type mountFunc func(context.Context, request) (place string, err error)
+
+// inJob makes a setUpFunc that starts the volume's job, and then only reports the job's state.
+func inJob(mount mountFunc) setUpFunc {
+	return func(ctx context.Context, r request) (string, time.Time, error) {
+		siblings := sameSource(r.pod, r.volume)
+		if !slices.ContainsFunc(siblings, func(v *corev1.Volume) bool { asFolder, asDevice := uses(r.pod, v); return asFolder || asDevice }) {
+			return "", time.Time{}, nil // as in Kubernetes, no container waits for it
+		}
+		key := siblings[0].Name
+		j := r.set.jobs[key]
+		if j == nil || j.cancelled() {
+			j = &job{done: make(chan struct{})}
+			j.result.Store(&jobResult{err: errPending})
+			if place := Place(r.set.dir, key); intact(place) {
+				j.result.Store(&jobResult{place: place})
+			}
+			ctx, j.cancel = context.WithCancel(ctx)
+			r.set.jobs[key] = j
+			go j.run(ctx, r, mount)
+		}
+		result := j.result.Load()
+		return result.place, time.Time{}, result.err
+	}
+}
+
+// cancelled reports whether the job has ended without a result that lasts.
+func (j *job) cancelled() bool {
+	select {
+	case <-j.done:
+		err := j.result.Load().err
+		return err != nil && !errors.Is(err, csi.ErrAttachLimit)
+	default:
+		return false
+	}
+}
+
+func (j *job) run(ctx context.Context, r request, mount mountFunc) {
+	defer close(j.done)
+	for pause := firstRetry; j.result.Load().err != nil; pause = min(2*pause, lastRetry) {
+		began := time.Now()
+		place, err := mountAndLink(ctx, r, mount)
+		if ctx.Err() != nil {
+			return
+		}
+		r.set.node.Observe(r.kind.pluginAt(place), began, err)
+		j.result.Store(&jobResult{place, err})
+		r.set.wake()
+		if errors.Is(err, csi.ErrAttachLimit) || err != nil && !sleep.For(ctx, pause) {
+			return
+		}
+	}
+	if CSIName(j.result.Load().place) != "" {
+		refreshCSI(ctx, r)
+	}
+}
+
+// mountAndLink makes the entries last, so an entry that leads to a mount stands for a finished volume.
+func mountAndLink(ctx context.Context, r request, mount mountFunc) (string, error) {
+	siblings := sameSource(r.pod, r.volume)
+	if err := os.Remove(filepath.Join(r.set.dir, siblings[0].Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	place, err := mount(ctx, r)
+	for _, v := range slices.Backward(siblings) {
+		if err == nil {
+			err = link(filepath.Join(r.set.dir, v.Name), place)
+		}
+	}
+	return place, err
+}
+
+// intact reports whether a volume that an earlier agent has finished is still there. A reboot ends all mounts.
+func intact(place string) bool {
+	if !IsDevice(place) {
+		return mounts.At(place)
+	}
+	device, err := os.Readlink(place)
+	return err == nil && (CSIName(place) == "" || mounts.At(device))
+}
+
+// sameSource lists the volumes of the pod that have the same claim as v. They share one mount.
+func sameSource(pod *corev1.Pod, v *corev1.Volume) (siblings []*corev1.Volume) {
+	claim, _ := ClaimName(pod, v)
+	for i := range pod.Spec.Volumes {
+		other := &pod.Spec.Volumes[i]
+		if name, _ := ClaimName(pod, other); other.Name == v.Name || claim != "" && name == claim {
+			siblings = append(siblings, other)
+		}
+	}
+	return siblings
+}
+
+// uses reports whether a container has the volume among its volumeMounts, and whether among its volumeDevices.
+func uses(pod *corev1.Pod, v *corev1.Volume) (asFolder, asDevice bool) {
+	look := func(folders []corev1.VolumeMount, devices []corev1.VolumeDevice) {
+		asFolder = asFolder || slices.ContainsFunc(folders, func(m corev1.VolumeMount) bool { return m.Name == v.Name })
+		asDevice = asDevice || slices.ContainsFunc(devices, func(d corev1.VolumeDevice) bool { return d.Name == v.Name })
+	}
+	for _, list := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
+		for i := range list {
+			look(list[i].VolumeMounts, list[i].VolumeDevices)
+		}
+	}
+	for i := range pod.Spec.EphemeralContainers {
+		look(pod.Spec.EphemeralContainers[i].VolumeMounts, pod.Spec.EphemeralContainers[i].VolumeDevices)
+	}
+	return asFolder, asDevice
+}

@@ -1,0 +1,73 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	mountutils "k8s.io/mount-utils"
+	"k8s.io/utils/exec"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
+)
+
+const localPlugin = "local-volume"
+
+// mountLocal mounts a PersistentVolume of the type local, whose path is a folder or a block device.
+func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (string, error) {
+	path := r.set.node.Paths.OnMachine(pv.Spec.Local.Path)
+	info, err := mounts.Await(ctx, func() (fs.FileInfo, error) { return os.Stat(path) })
+	if err != nil {
+		return "", err
+	}
+	place, device := r.set.volumeDir(localPlugin, pv.Name), info.Mode().Type() == fs.ModeDevice
+	switch {
+	case isBlock(pv) && device:
+		return r.set.linkDevice(localPlugin, pv.Name, path)
+	case isBlock(pv):
+		return "", fmt.Errorf("its volumeMode is Block, and the local path %s is no block device", path)
+	case device:
+		err = mounts.Do(ctx, func() error { return mountDevice(path, place, pv, r.claimReadOnly()) })
+		path = place
+	case !info.IsDir():
+		return "", fmt.Errorf("the local path %s is no folder and no block device", path)
+	}
+	if err == nil && !r.claimReadOnly() {
+		err = applyFSGroup(ctx, r.pod, path)
+	}
+	if err != nil {
+		return "", err
+	}
+	return place, bind(ctx, path, place, pv.Spec.MountOptions...)
+}
+
+// deviceLocks keeps two pods from formatting one device at the same time. It has a *sync.Mutex for each path.
+var deviceLocks sync.Map
+
+// mountDevice formats a device that has no file system and no partition table, and mounts it. It runs blkid, mkfs, fsck and mount.
+func mountDevice(device, at string, pv *corev1.PersistentVolume, readOnly bool) error {
+	lock, _ := deviceLocks.LoadOrStore(device, new(sync.Mutex))
+	lock.(*sync.Mutex).Lock()
+	defer lock.(*sync.Mutex).Unlock()
+	if mounts.At(at) {
+		return nil
+	}
+	if err := os.MkdirAll(at, 0o750); err != nil {
+		return err
+	}
+	mounter := mountutils.NewSafeFormatAndMount(&mountutils.Mounter{}, exec.New())
+	format, err := mounter.GetDiskFormat(device)
+	if err != nil {
+		return fmt.Errorf("blkid %s: %w; the node needs the package util-linux", device, err)
+	}
+	if format == "" && readOnly {
+		return errors.New("the device has no file system, and a read-only claim does not format it")
+	}
+	return mounter.FormatAndMount(device, at, ptr.Deref(pv.Spec.Local.FSType, ""), slices.Clone(pv.Spec.MountOptions))
+}

@@ -1,0 +1,65 @@
+package mounts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// At reports whether something is mounted at path. It does not follow a link there.
+func At(path string) bool {
+	parent, err := unix.Open(filepath.Dir(path), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(parent)
+	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV}
+	fd, err := unix.Openat2(parent, filepath.Base(path), &how)
+	if err == nil {
+		unix.Close(fd)
+	}
+	return errors.Is(err, unix.EXDEV)
+}
+
+// Await returns the result of f, or the context's error as soon as ctx ends. f then goes on, so it must be harmless if it ends late.
+func Await[T any](ctx context.Context, f func() (T, error)) (T, error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done := make(chan result, 1)
+	go func() {
+		value, err := f()
+		done <- result{value, err}
+	}()
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-ctx.Done():
+		return *new(T), ctx.Err()
+	}
+}
+
+// Do is Await for a function without a value.
+func Do(ctx context.Context, f func() error) error {
+	_, err := Await(ctx, func() (struct{}, error) { return struct{}{}, f() })
+	return err
+}
+
+// detachWait is how long Detach lets a file system write back and say goodbye to its server.
+const detachWait = 5 * time.Second
+
+// Detach removes the mount at path with all mounts below it. A path without a mount is not an error.
+func Detach(ctx context.Context, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, detachWait)
+	defer cancel()
+	err := Do(ctx, func() error { return unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) })
+	if err == nil || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) || ctx.Err() != nil && !At(path) {
+		return nil
+	}
+	return fmt.Errorf("unmount %s: %w", path, err)
+}
