@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
 type podKey = types.NamespacedName
@@ -49,6 +50,7 @@ type clusterCache struct {
 	topologies topologyIndex
 	affinity   podAffinityIndex
 	images     images
+	devices    *dra.Inventory
 	scores     scoreCaches
 	view       fsm.View // the state that the cache reflects; claims and volumes are read from it
 	scratch    scratch  // of one decision at a time
@@ -63,9 +65,9 @@ func newClusterCache() *clusterCache {
 }
 
 // load reads all of a view.
-func load(v fsm.View) *clusterCache {
+func load(v fsm.View, limits dra.Limits) *clusterCache {
 	cache := newClusterCache()
-	cache.view = v
+	cache.view, cache.devices = v, dra.Load(v, limits)
 	for o := range v.List("namespaces", "") {
 		cache.setNamespace(v, o.Key)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/pdb"
+	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
 const (
@@ -25,18 +26,26 @@ const (
 
 // watched are the resources that decisions depend on, in the order in which a plan reads their changes.
 var watched = []string{"namespaces", "nodes", "pods", budgets,
-	volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes, volumeutil.Drivers, capacities, volumeutil.CSINodes, volumeutil.Attachments}
+	volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes, volumeutil.Drivers, capacities, volumeutil.CSINodes, volumeutil.Attachments,
+	dra.Classes, dra.TaintRules, dra.Slices, dra.Claims}
 
 // pass is the key whose one plan places all pods that wait.
 var pass = []fsm.Key{{Resource: "scheduler", Name: "pass"}}
 
-// New returns the scheduler. Its state belongs to the loop that runs it.
-func New() controllers.Controller { return NewWithWebhooks(func() bool { return false }, nil) }
+// New returns a scheduler for a simulation: each plan waits for its searches for devices. Its state belongs to the loop that
+// runs it.
+func New() controllers.Controller {
+	return newController(func() bool { return false }, nil, blockingLimits)
+}
 
-// NewWithWebhooks is New for a cluster in which bindings may call a webhook, while slowBindings reports true.
+// NewWithWebhooks returns the leader's scheduler. Bindings may call a webhook while slowBindings reports true.
 // meter may be nil.
 func NewWithWebhooks(slowBindings func() bool, meter Meter) controllers.Controller {
-	s := &scheduler{slowBindings: slowBindings, profiles: map[string]*Profile{}, stopwatch: stopwatch{meter: meter}}
+	return newController(slowBindings, meter, leaderLimits)
+}
+
+func newController(slowBindings func() bool, meter Meter, limits dra.Limits) controllers.Controller {
+	s := &scheduler{slowBindings: slowBindings, profiles: map[string]*Profile{}, stopwatch: stopwatch{meter: meter}, limits: limits}
 	for _, p := range Profiles() {
 		s.profiles[p.Name] = &p
 	}
@@ -51,6 +60,7 @@ func NewWithWebhooks(slowBindings func() bool, meter Meter) controllers.Controll
 // scheduler is the state that one loop keeps from plan to plan.
 type scheduler struct {
 	profiles map[string]*Profile
+	limits   dra.Limits
 	cache    *clusterCache // nil until the first plan
 	queue    queue
 	changed  map[fsm.Key]bool  // since the last plan
@@ -83,7 +93,7 @@ func (s *scheduler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	r.catchUp()
 	s.queue.wake(s.happened, now)
 	s.happened = 0
-	for tried := 0; len(r.plan.Changes) < mostChanges; tried++ {
+	for tried := 0; len(r.plan.Changes) < mostChanges; {
 		if tried == mostTried {
 			r.plan.At(now.Add(time.Nanosecond))
 			break
@@ -92,7 +102,13 @@ func (s *scheduler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 		if w == nil {
 			break
 		}
-		r.try(w)
+		if r.try(w) {
+			tried++
+		}
+	}
+	s.cache.devices.Write(&r.plan)
+	if s.cache.devices.Searching() {
+		r.plan.At(now.Add(searchPoll))
 	}
 	for _, b := range r.budgets.changed() {
 		r.plan.UpdateStatus(budgets, b)
@@ -120,12 +136,13 @@ type round struct {
 // catchUp brings the cache and the queue to the state of the view.
 func (r *round) catchUp() {
 	if r.state.cache == nil {
-		r.state.cache = load(r.view)
+		r.state.cache = load(r.view, r.state.limits)
 		for o := range r.view.ByIndex("pods", "node", unbound) {
 			r.state.changed[o.Key] = true
 		}
 	}
 	r.state.cache.view = r.view
+	r.beginDevices()
 	for _, resource := range watched {
 		for k := range r.state.changed {
 			if k.Resource == resource {
@@ -147,13 +164,26 @@ func (r *round) read(k fsm.Key) event {
 	case "namespaces":
 		return r.state.cache.setNamespace(r.view, k)
 	case "nodes":
-		return r.state.cache.setNode(r.view, k)
+		what := r.state.cache.setNode(r.view, k)
+		if what != 0 {
+			r.state.cache.devices.NodeChanged(k.Name)
+		}
+		return what
 	case budgets:
 		return budgetChanged
 	case volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes, volumeutil.Drivers, capacities:
 		return storageChanged
 	case volumeutil.CSINodes, volumeutil.Attachments:
 		return limitsChanged
+	case dra.Classes:
+		r.state.cache.devices.Read(k)
+		r.state.cache.scores.forget() // a class may provide an extended resource
+		return devicesChanged | nodeRoom
+	case dra.TaintRules, dra.Slices, dra.Claims:
+		if r.state.cache.devices.Read(k) {
+			return devicesChanged
+		}
+		return 0
 	}
 	if r.state.bindings[k] != nil { // the pod keeps its room until the binding has ended
 		return 0
@@ -179,39 +209,4 @@ func (r *round) enqueue(k fsm.Key) {
 	}
 	r.state.queue.drop(podKey{Namespace: k.Namespace, Name: k.Name})
 	r.state.stopwatch.left(r.view, k)
-}
-
-// try places one pod, or says why it cannot be and makes room for it if it may.
-func (r *round) try(w *waiting) {
-	pod, began := w.pod, time.Now()
-	nominated := r.nominatedAhead(pod)
-	claims := r.state.cache.begin(pod, &w.provisioning).volumes
-	if message := w.provisioning.failure(claims); message != "" {
-		r.clearNomination(keyOf(pod))
-		r.reportUnschedulable(pod, message, "")
-		w.attempts = w.provisioning.failures() - 1
-		r.state.queue.retry(w, r.now)
-		r.state.stopwatch.tried(pod, began, false)
-		return
-	}
-	d := r.state.cache.decide(pod, nominated, r.state.profiles[pod.Spec.SchedulerName])
-	r.state.stopwatch.decided(began)
-	if d.on != nil {
-		if claims.reserve(&r.plan, d.on.obj, &w.provisioning) {
-			r.hold(pod, d.on.obj.Name)
-			r.state.queue.park(w, storageChanged|nodeGone|nodeLabels, r.now)
-			w.attempts, w.failed = 0, time.Time{} // it goes on as soon as its claims are bound
-			return
-		}
-		r.bind(w, d.on)
-		r.state.stopwatch.tried(pod, began, true)
-		return
-	}
-	nodeName, message := r.preempt(pod, &d, nominated)
-	r.state.queue.park(w, d.wakes, r.now)
-	if d.soon || claims.brief() {
-		w.attempts, w.failed = 0, time.Time{}
-	}
-	r.reportUnschedulable(pod, joinSentences(summary(len(r.state.cache.order), d.reasons), message), nodeName)
-	r.state.stopwatch.tried(pod, began, false)
 }

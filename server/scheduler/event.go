@@ -23,7 +23,9 @@ const (
 	namespaceChanged
 	budgetChanged
 	storageChanged
-	limitsChanged // the drivers of a node, or its attached volumes
+	limitsChanged  // the drivers of a node, or its attached volumes
+	devicesChanged // devices were published, deallocated or untainted
+	searchResumed  // a search for devices may go on
 )
 
 // nodeChanges are the events between two states of a node.

@@ -47,6 +47,8 @@ var filters = []*filter{
 	{name: "InterPodAffinity", interPod: true, wakes: nodeAdded | nodeLabels | podAdded | podGone | podChanged | namespaceChanged, unresolvable: true, prepare: checkAffinity},
 	{name: "InterPodAntiAffinity", interPod: true, wakes: nodeAdded | nodeLabels | podGone | podChanged | namespaceChanged, prepare: checkAntiAffinity},
 	{name: "ExistingPodAntiAffinity", interPod: true, wakes: nodeAdded | nodeLabels | podGone | podChanged | namespaceChanged, prepare: checkExistingAntiAffinity},
+	// This filter is last, because it deallocates a claim only for a node that the other filters admit.
+	{name: "DynamicResources", wakes: nodeAdded | nodeLabels | nodeRoom | devicesChanged, unresolvable: true, prepare: checkDevices},
 }
 
 // checks prepares the wanted filters for the pod.

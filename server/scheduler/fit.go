@@ -108,11 +108,11 @@ func checkFit(cache *clusterCache, pod *corev1.Pod) check {
 	need := requests(pod)
 	return check{
 		admits: func(slot int) bool {
-			return cache.rooms[slot].fits(&need) && (need.more == nil || cache.slots[slot].fits(&need))
+			return cache.rooms[slot].fits(&need) && (need.more == nil || cache.fitsMore(slot, cache.slots[slot].more, &need))
 		},
 		hopeless: func(slot int) bool {
 			whole, all := empty(cache.slots[slot].obj)
-			return !whole.fits(&need) || !(&node{more: all}).fits(&need)
+			return !whole.fits(&need) || !cache.fitsMore(slot, all, &need)
 		},
 		why: func(slot int) []string { return insufficient(cache, slot, &need) },
 	}
@@ -124,9 +124,11 @@ func (r *room) fits(need *amounts) bool {
 		(need.basic[storage] <= 0 || need.basic[storage] <= r.free[storage])
 }
 
-func (n *node) fits(need *amounts) bool {
+// fitsMore reports whether free has enough of the other than basic resources. The filter DynamicResources checks the extended
+// resources that a DeviceClass provides.
+func (cache *clusterCache) fitsMore(slot int, free map[corev1.ResourceName]int64, need *amounts) bool {
 	for name, amount := range need.more {
-		if amount > 0 && amount > n.more[name] {
+		if amount > 0 && amount > free[name] && !cache.devices.Provides(name, cache.slots[slot].obj) {
 			return false
 		}
 	}
@@ -145,7 +147,7 @@ func insufficient(cache *clusterCache, slot int, need *amounts) []string {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(need.more)) {
-		if n := need.more[name]; n > 0 && n > cache.slots[slot].more[name] {
+		if n := need.more[name]; n > 0 && n > cache.slots[slot].more[name] && !cache.devices.Provides(name, cache.slots[slot].obj) {
 			short = append(short, "Insufficient "+string(name))
 		}
 	}

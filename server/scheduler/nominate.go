@@ -14,13 +14,14 @@ func (r *round) nominate(pod *corev1.Pod, on string) {
 	}
 }
 
-// hold nominates the node on which the pod's volumes are being provisioned. The pod can go nowhere else afterwards.
-func (r *round) hold(pod *corev1.Pod, on string) {
+// hold nominates the node on which the pod's volumes or devices are being prepared. The pod can go nowhere else afterwards.
+// The same write sets the status of the pod's extended resources.
+func (r *round) hold(pod *corev1.Pod, on string, extended *corev1.PodExtendedResourceClaimStatus) {
 	r.clearNomination(keyOf(pod))
 	r.nominate(pod, on)
-	if pod.Status.NominatedNodeName != on {
+	if pod.Status.NominatedNodeName != on || pod.Status.ExtendedResourceClaimStatus != extended {
 		next := pod.DeepCopy()
-		next.Status.NominatedNodeName = on
+		next.Status.NominatedNodeName, next.Status.ExtendedResourceClaimStatus = on, extended
 		r.plan.UpdateStatus("pods", next)
 	}
 }

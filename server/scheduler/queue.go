@@ -7,6 +7,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+
+	"github.com/holt-project/holt/fsm"
 )
 
 const (
@@ -29,7 +31,9 @@ type waiting struct {
 	active   bool
 	gone     bool // it waits no more; the heap may still have it
 
-	provisioning provisioning
+	provisioning   provisioning
+	resourceClaims []fsm.Key // a change of one of them wakes the pod
+	slowSearch     bool      // its search for devices needs the background
 }
 
 // queue is all pods that wait. The active ones are ordered: by priority, then age, then name.
@@ -37,13 +41,16 @@ type queue struct {
 	pods   map[podKey]*waiting
 	active activeHeap
 	idle   map[podKey]*waiting // the pods that are parked or in backoff
+	// claimants are the idle pods that have ResourceClaims.
+	claimants map[podKey]*waiting
 	// nominated are the pods that have a nominatedNodeName.
 	nominated map[podKey]*corev1.Pod
 	first     time.Time // the earliest time at which an idle pod becomes active; zero for never
 }
 
 func newQueue() queue {
-	return queue{pods: map[podKey]*waiting{}, idle: map[podKey]*waiting{}, nominated: map[podKey]*corev1.Pod{}}
+	return queue{pods: map[podKey]*waiting{}, idle: map[podKey]*waiting{}, claimants: map[podKey]*waiting{},
+		nominated: map[podKey]*corev1.Pod{}}
 }
 
 // set adds a pod, or takes over a change of it. A change that could make it fit ends its wait for an event.
@@ -76,7 +83,9 @@ func (q *queue) note(k podKey, pod *corev1.Pod) {
 
 // sameDemand reports whether two states of a pod ask the same of the scheduler.
 func sameDemand(a, b *corev1.Pod) bool {
-	return equality.Semantic.DeepEqual(a.Spec, b.Spec) && equality.Semantic.DeepEqual(a.Labels, b.Labels)
+	return equality.Semantic.DeepEqual(a.Spec, b.Spec) && equality.Semantic.DeepEqual(a.Labels, b.Labels) &&
+		equality.Semantic.DeepEqual(a.Status.ResourceClaimStatuses, b.Status.ResourceClaimStatuses) &&
+		equality.Semantic.DeepEqual(a.Status.ExtendedResourceClaimStatus, b.Status.ExtendedResourceClaimStatus)
 }
 
 func (q *queue) drop(k podKey) {
@@ -84,6 +93,7 @@ func (q *queue) drop(k podKey) {
 		w.gone = true
 		delete(q.pods, k)
 		delete(q.idle, k)
+		delete(q.claimants, k)
 		delete(q.nominated, k)
 	}
 }
@@ -91,6 +101,7 @@ func (q *queue) drop(k podKey) {
 func (q *queue) activate(w *waiting) {
 	w.active = true
 	delete(q.idle, keyOf(w.pod))
+	delete(q.claimants, keyOf(w.pod))
 	heap.Push(&q.active, w)
 }
 
@@ -108,12 +119,20 @@ func (q *queue) take() *waiting {
 // park makes an unschedulable pod wait for one of the events in wakes.
 func (q *queue) park(w *waiting, wakes event, now time.Time) {
 	w.attempts++
-	w.failed, w.wakes = now, wakes
-	q.idle[keyOf(w.pod)] = w
+	w.failed = now
+	q.postpone(w, wakes, now)
+}
+
+// postpone makes a pod wait for one of the events in wakes, without counting a failure.
+func (q *queue) postpone(w *waiting, wakes event, now time.Time) {
+	w.wakes, q.idle[keyOf(w.pod)] = wakes, w
+	if len(w.resourceClaims) > 0 {
+		q.claimants[keyOf(w.pod)] = w
+	}
 	q.at(w, now.Add(longest))
 }
 
-// retry adds a pod whose binding or provisioning has failed. It becomes active after its backoff.
+// retry adds a pod whose binding or provisioning has failed, or whose devices were deallocated. It becomes active after its backoff.
 func (q *queue) retry(w *waiting, now time.Time) {
 	q.pods[keyOf(w.pod)] = w
 	q.park(w, 0, now)

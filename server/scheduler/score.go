@@ -33,6 +33,7 @@ var spreadingOut = []score{
 	{"NodeAffinity", 2, false, nodeAffinityScore},
 	{"PodTopologySpread", 2, false, spreadScore},
 	{"InterPodAffinity", 2, false, podAffinityScore},
+	{"DynamicResources", 2, false, deviceScore},
 }
 
 // packing fills nodes one after the other.
@@ -43,6 +44,7 @@ var packing = []score{
 	{"NodeAffinity", 2, false, nodeAffinityScore},
 	{"PodTopologySpread", 2, false, constraintScore},
 	{"InterPodAffinity", 2, false, podAffinityScore},
+	{"DynamicResources", 2, false, deviceScore},
 }
 
 // scratch holds the buffers that successive decisions reuse.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
 // Explanation is the scheduler's view of a pod, node by node.
@@ -55,19 +56,22 @@ func Explain(v fsm.View, pod *corev1.Pod) Explanation {
 	case !known:
 		e.Status = "It waits for the scheduler " + pod.Spec.SchedulerName + ", which is not Holt's."
 	default:
-		e.evaluate(load(v), pod)
+		e.evaluate(load(v, blockingLimits), pod)
 	}
 	return e
 }
 
 func (e *Explanation) evaluate(cache *clusterCache, pod *corev1.Pod) {
 	admitted := 0
-	cache.begin(pod, &provisioning{})
+	if a := cache.begin(pod, &provisioning{}); a.devices != nil {
+		a.devices.Search(cache.deviceNodes(pod), new(bool))
+	}
 	checks := cache.checks(pod, anyFilter)
 	for _, slot := range cache.order {
 		verdict := Verdict{Node: cache.slots[slot].obj.Name}
 		for i := range checks {
-			if c := &checks[i]; !c.admits(slot) {
+			// A node that another filter rules out is not searched for devices.
+			if c := &checks[i]; !c.admits(slot) && (len(verdict.Refusals) == 0 || c.why(slot)[0] != dra.Unsearched) {
 				verdict.Refusals = append(verdict.Refusals, Refusal{c.name, c.why(slot), c.unresolvable, help(cache, c, slot, pod)})
 			}
 		}
@@ -154,6 +158,8 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 		}
 		return []string{"Give the pod claims that this node can use (" + strings.Join(c.why(slot), ", ") +
 			"): create a volume that fits, or free the claim or its node."}
+	case "DynamicResources":
+		return []string{deviceHelp(c.why(slot)[0])}
 	case "PodTopologySpread":
 		return []string{"Add a node in the domain with the fewest of the pods, raise maxSkew, or make the constraint ScheduleAnyway."}
 	case "InterPodAffinity":
@@ -162,6 +168,22 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 		return []string{"Add a node in another domain, remove the pods that are kept apart, or make the anti-affinity preferred."}
 	}
 	return []string{strings.Join(c.why(slot), ", ")}
+}
+
+// deviceHelp returns advice for a reason of the filter DynamicResources.
+func deviceHelp(reason string) string {
+	switch {
+	case reason == dra.NoDevices:
+		return "The node has no free devices that the pod's claims select and tolerate: delete a pod that holds such devices, or ask for others. " +
+			"kubectl get resourceslices,resourceclaims,devicetaintrules -A lists the devices, their users and their taints."
+	case reason == dra.Unavailable:
+		return "A ResourceClaim of the pod is allocated on another node: make room there, or give the pod a claim of its own."
+	case reason == dra.Unsearched, strings.HasPrefix(reason, "timed out"):
+		return "The search for devices takes too long: give the claims fewer constraints and simpler selectors."
+	case strings.HasPrefix(reason, "device binding"), strings.Contains(reason, "pool"):
+		return "Read the log of the devices' driver (" + reason + ")."
+	}
+	return "Correct the pod's ResourceClaims or their DeviceClasses (" + reason + ")."
 }
 
 // lacks returns advice for each resource that the node is short of, with the missing amount.
@@ -181,7 +203,19 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 		lack(name, need.basic[i], r.free[i])
 	}
 	for name, want := range need.more {
-		lack(name, want, n.more[name])
+		switch capacity, allocatable := n.obj.Status.Capacity[name], n.obj.Status.Allocatable[name]; {
+		case want <= max(0, n.more[name]) || cache.devices.Provides(name, n.obj):
+		case !podrules.IsExtendedResource(name):
+			lack(name, want, n.more[name])
+		case capacity.IsZero():
+			help = append(help, fmt.Sprintf("The node does not offer %s: run its device plug-in there, create a DeviceClass for it, or correct the resource's name.", name))
+		case capacity.Cmp(allocatable) > 0:
+			help = append(help, fmt.Sprintf("Only %s of the node's %s devices of %s are healthy: read the log of their device plug-in, or start it.",
+				&allocatable, &capacity, name))
+			fallthrough
+		default:
+			lack(name, want, n.more[name])
+		}
 	}
 	slices.Sort(help)
 	return help
