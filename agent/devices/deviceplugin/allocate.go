@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -77,6 +78,8 @@ func (m *Manager) allocate(ctx context.Context, uid types.UID, name corev1.Resou
 	select {
 	case r.turn <- struct{}{}:
 		defer func() { <-r.turn }()
+	case <-time.After(callTimeout):
+		return fmt.Errorf("the device plug-in for %s is busy with other pods; see the logs of its pod", name)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

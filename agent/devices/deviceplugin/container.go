@@ -2,7 +2,10 @@ package deviceplugin
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"maps"
+	"os"
 	"slices"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -22,6 +25,14 @@ func (m *Manager) BeforeStart(ctx context.Context, uid types.UID, container stri
 	for p, ids := range preStarts {
 		if err := p.call(ctx, "PreStartContainer", deviceIDs{ids}, new(grpc.Empty)); err != nil {
 			return all, err
+		}
+	}
+	for _, mount := range all.Mounts {
+		// containerd makes a missing source, and Kubernetes' sample plug-in relies on that.
+		if _, err := os.Lstat(mount.Source); errors.Is(err, fs.ErrNotExist) {
+			if err := os.MkdirAll(mount.Source, 0o755); err != nil {
+				return all, err
+			}
 		}
 	}
 	return all, nil

@@ -66,10 +66,11 @@ func (m *Manager) serve(ctx context.Context) error {
 	}
 	return grpc.Serve(ctx, listener, grpc.Methods{registerMethod: grpc.Unary(func(call context.Context, r *registerRequest) (grpc.Empty, error) {
 		err := m.connect(call, ctx, r.Resource, filepath.Join(m.cfg.Dir, r.Endpoint), []string{r.Version})
-		if err != nil && ctx.Err() == nil {
-			m.cfg.Log.Warn("a device plug-in cannot be registered", "error", err)
+		if err == nil {
+			return grpc.Empty{}, nil
 		}
-		return grpc.Empty{}, err
+		m.cfg.Log.Warn("a device plug-in cannot be registered", "error", err)
+		return grpc.Empty{}, grpc.Errorf(grpc.Unknown, "%v", err) // not the status of a call to the plug-in
 	})})
 }
 
@@ -107,8 +108,11 @@ func (p *plugin) readOptions(ctx context.Context) error {
 	defer cancel()
 	for {
 		err := p.call(ctx, "GetDevicePluginOptions", grpc.Empty{}, &p.options)
-		if grpc.StatusOf(err).Code != grpc.Unavailable || !sleep.For(ctx, 100*time.Millisecond) {
-			return err
+		if err == nil {
+			return nil
+		}
+		if grpc.StatusOf(err).Answered || !sleep.For(ctx, 100*time.Millisecond) {
+			return fmt.Errorf("failed to get device plugin options: %w", err)
 		}
 	}
 }
@@ -150,8 +154,8 @@ func (m *Manager) follow(ctx context.Context, r *resource, p *plugin) {
 	}
 	m.mu.Lock()
 	r.plugins = slices.DeleteFunc(r.plugins, func(other *plugin) bool { return other == p })
-	if p.devices != nil {
-		r.lost, r.lostDevices = time.Now(), len(p.devices)
+	if r.lost = time.Now(); p.devices != nil {
+		r.lostDevices = len(p.devices)
 	}
 	m.mu.Unlock()
 	m.cfg.Changed()
