@@ -71,6 +71,7 @@ type node struct {
 	admit   func(*corev1.Pod) (reason, message string)
 	nodes   pods.NodeSource
 	permits pods.Permits
+	gpus    gpus
 	stop    func() // ends the agent, not the pods
 }
 
@@ -115,7 +116,7 @@ func (n *node) start() {
 	}
 	log := slog.New(slog.NewTextHandler(n.Output(), &slog.HandlerOptions{Level: level}))
 	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
-		Permits:        n.permits,
+		Permits: n.permits, Devices: &n.gpus, DeviceHolders: n.gpus.list(),
 		RuntimeHandler: func(_ context.Context, class string) (string, error) { return class, nil }}, log)
 	n.api.changed(n.Manager.Sync)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -187,6 +187,12 @@ func main() {
 				fmt.Print(line)
 			}
 		}
+	case "open": // FILES: how each can be opened
+		for _, file := range os.Args[2:] {
+			_, read := syscall.Open(file, syscall.O_RDONLY, 0)
+			_, write := syscall.Open(file, syscall.O_WRONLY, 0)
+			fmt.Println(file, "read:", read, "write:", write)
+		}
 	case "umask":
 		fmt.Printf("%04o\n", syscall.Umask(0))
 	}
