@@ -13,11 +13,13 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/acme"
 	"github.com/holt-project/holt/server/controllers/apiservice"
+	"github.com/holt-project/holt/server/controllers/attachdetach"
 	"github.com/holt-project/holt/server/controllers/clusterroleaggregation"
 	"github.com/holt-project/holt/server/controllers/cronjob"
 	"github.com/holt-project/holt/server/controllers/daemonset"
 	"github.com/holt-project/holt/server/controllers/definitions"
 	"github.com/holt-project/holt/server/controllers/deployment"
+	"github.com/holt-project/holt/server/controllers/devicetainteviction"
 	"github.com/holt-project/holt/server/controllers/disruption"
 	"github.com/holt-project/holt/server/controllers/endpoints"
 	"github.com/holt-project/holt/server/controllers/endpointslice"
@@ -39,6 +41,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/podgc"
 	"github.com/holt-project/holt/server/controllers/policystatus"
 	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/controllers/resourceclaim"
 	"github.com/holt-project/holt/server/controllers/resourcequota"
 	"github.com/holt-project/holt/server/controllers/rootca"
 	"github.com/holt-project/holt/server/controllers/serviceaccount"
@@ -70,6 +73,7 @@ func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Dete
 		nodehealth.New(detector, cfg.GossipPort, time.Now()),
 		fencing.Controller(),
 		nodelifecycle.New(ctx, detector, confirm, cfg.UnreachableSeconds),
+		attachdetach.New(),
 	}
 }
 
@@ -90,6 +94,7 @@ func workloadControllers(reg *kinds.Registry) []controllers.Controller {
 		disruption.New(reg),
 		ephemeral.New(),
 		persistentvolume.New(),
+		resourceclaim.New(),
 	}
 }
 
@@ -122,6 +127,7 @@ func otherControllers(cfg *Config, reg *kinds.Registry, issuer *tokens.Authority
 		nodeipam.New(cfg.clusterCIDRs()...),
 		noderole.New(),
 		podgc.New(podgc.Threshold),
+		devicetainteviction.New(),
 		scheduler.NewWithWebhooks(func() bool {
 			return webhooks.MayCall(reg.ByStore("pods"), admission.Create, "binding")
 		}, scheduling),

@@ -9,6 +9,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // ownVolume lets a node follow the volumes that are its folders, say what has become of them (admission checks what), and
@@ -35,29 +36,17 @@ func (z *Authorizer) ownVolume(node string, a Attributes) (bool, string) {
 // claims reports whether a pod on the node uses the claim.
 func (z *Authorizer) claims(node, namespace, claim string) bool {
 	for o := range z.view().ByIndex("pods", "node", node) {
-		if o.Namespace == namespace && slices.Contains(claimsOf(o.Value.(*corev1.Pod)), claim) {
+		if o.Namespace == namespace && slices.Contains(podrules.VolumeClaims(o.Value.(*corev1.Pod)), claim) {
 			return true
 		}
 	}
 	return false
 }
 
-func claimsOf(pod *corev1.Pod) (names []string) {
-	for i := range pod.Spec.Volumes {
-		switch v := &pod.Spec.Volumes[i]; {
-		case v.PersistentVolumeClaim != nil:
-			names = append(names, v.PersistentVolumeClaim.ClaimName)
-		case v.Ephemeral != nil:
-			names = append(names, pod.Name+"-"+v.Name)
-		}
-	}
-	return names
-}
-
 // CSIVolumes returns the CSI PersistentVolumes behind a pod's claims. It follows the volume's claimRef, because the
 // author of a claim can name any volume.
 func CSIVolumes(v fsm.View, pod *corev1.Pod) (sources []*corev1.CSIPersistentVolumeSource) {
-	for _, claim := range claimsOf(pod) {
+	for _, claim := range podrules.VolumeClaims(pod) {
 		for o := range v.ByIndex("persistentvolumes", "claim", pod.Namespace+"/"+claim) {
 			if source := o.Value.(*corev1.PersistentVolume).Spec.CSI; source != nil {
 				sources = append(sources, source)

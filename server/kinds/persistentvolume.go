@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/warnings"
@@ -52,7 +53,7 @@ func persistentVolume() *Kind {
 		Fields: func(obj fsm.Value) fields.Set {
 			return fields.Set{localvolume.NodeField: localvolume.NodeOf(obj.(*corev1.PersistentVolume))}
 		},
-		Indexes: map[string]fsm.IndexFunc{ByClaim: claimOfVolume},
+		Indexes: map[string]fsm.IndexFunc{ByClaim: claimOfVolume, ByCSIVolume: csiVolumeOf},
 		Columns: []metav1.TableColumnDefinition{
 			column("Capacity", "string", spec["capacity"]),
 			column("Access Modes", "string", spec["accessModes"]),
@@ -69,8 +70,19 @@ func persistentVolume() *Kind {
 	}
 }
 
-// ByClaim is the index of volumes by the claims, as namespace/name, that they are bound to or reserved for.
+// ByClaim is the index of volumes by the claims, as namespace/name, that they are bound to or reserved for. Pods have
+// this index too, by the claims that they use.
 const ByClaim = "claim"
+
+// ByCSIVolume is the index of volumes and VolumeAttachments by attachment.VolumeName. Two volumes may have the same value.
+const ByCSIVolume = "csiVolume"
+
+func csiVolumeOf(obj fsm.Value) []string {
+	if source := obj.(*corev1.PersistentVolume).Spec.CSI; source != nil {
+		return []string{string(attachment.VolumeName(source))}
+	}
+	return nil
+}
 
 func claimOfVolume(obj fsm.Value) []string {
 	if ref := obj.(*corev1.PersistentVolume).Spec.ClaimRef; ref != nil {

@@ -21,6 +21,9 @@ import (
 // ByNode is the index of pods and VolumeAttachments by the name of their node. The empty name finds the unbound pods.
 const ByNode = "node"
 
+// ByResourceClaim is the index of pods by the ResourceClaims that they use, as namespace/name.
+const ByResourceClaim = "resourceClaim"
+
 func pod() *Kind {
 	gvk := corev1.SchemeGroupVersion.WithKind("Pod")
 	newBody := func() fsm.Value { return &corev1.Pod{} }
@@ -66,11 +69,24 @@ func pod() *Kind {
 			"proxy":       proxied[corev1.PodProxyOptions]("PodProxyOptions"),
 		},
 		Fields: podFields,
-		Indexes: map[string]fsm.IndexFunc{ByNode: func(obj fsm.Value) []string {
-			return []string{obj.(*corev1.Pod).Spec.NodeName}
-		}},
+		Indexes: map[string]fsm.IndexFunc{
+			ByNode:          func(obj fsm.Value) []string { return []string{obj.(*corev1.Pod).Spec.NodeName} },
+			ByClaim:         inNamespace(podrules.VolumeClaims),
+			ByResourceClaim: inNamespace(podrules.ResourceClaims),
+		},
 		Columns: podColumns(),
 		Row:     podRow,
+	}
+}
+
+// inNamespace makes an index of pods from the names of objects in the pod's namespace.
+func inNamespace(names func(*corev1.Pod) []string) fsm.IndexFunc {
+	return func(obj fsm.Value) []string {
+		values := names(obj.(*corev1.Pod))
+		for i, name := range values {
+			values[i] = obj.GetNamespace() + "/" + name
+		}
+		return values
 	}
 }
 

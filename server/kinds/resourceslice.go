@@ -14,6 +14,9 @@ import (
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
+// ByPool is the index of ResourceSlices by their pools, as driver/pool.
+const ByPool = "pool"
+
 func resourceSlice() *Kind {
 	counted := specified[*resourcev1.ResourceSlice]{spec: func(s *resourcev1.ResourceSlice) any { return &s.Spec }}
 	spec := resourcev1.ResourceSliceSpec{}.SwaggerDoc()
@@ -47,6 +50,10 @@ func resourceSlice() *Kind {
 				resourcev1.ResourceSliceSelectorPoolName: s.Spec.Pool.Name,
 			}
 		},
+		Indexes: map[string]fsm.IndexFunc{ByPool: func(obj fsm.Value) []string {
+			s := obj.(*resourcev1.ResourceSlice)
+			return []string{s.Spec.Driver + "/" + s.Spec.Pool.Name}
+		}},
 		Columns: []metav1.TableColumnDefinition{
 			column("Node", "string", spec["nodeName"]),
 			column("Driver", "string", spec["driver"]),

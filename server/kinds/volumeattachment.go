@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
@@ -46,9 +47,10 @@ func volumeAttachment() *Kind {
 			return apivalidation.ValidateImmutableField(obj.(*storagev1.VolumeAttachment).Spec, old.(*storagev1.VolumeAttachment).Spec, field.NewPath("spec"))
 		},
 		Subresources: map[string]Subresource{"status": statusAlone(gvk, newBody, takeAttachmentStatus)},
-		Indexes: map[string]fsm.IndexFunc{ByNode: func(obj fsm.Value) []string {
-			return []string{obj.(*storagev1.VolumeAttachment).Spec.NodeName}
-		}},
+		Indexes: map[string]fsm.IndexFunc{
+			ByNode:      func(obj fsm.Value) []string { return []string{obj.(*storagev1.VolumeAttachment).Spec.NodeName} },
+			ByCSIVolume: func(obj fsm.Value) []string { return []string{obj.GetAnnotations()[attachment.VolumeAnnotation]} },
+		},
 		Columns: []metav1.TableColumnDefinition{
 			{Name: "Attacher", Type: "string", Format: "name", Description: spec["attacher"]},
 			column("PV", "string", storagev1.VolumeAttachmentSource{}.SwaggerDoc()["persistentVolumeName"]),

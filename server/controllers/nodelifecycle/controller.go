@@ -9,10 +9,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/failover"
 )
 
@@ -147,7 +149,19 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction",
 			"Deleting pod from node "+node.Name+", which has ended it by itself")
 	case ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0: // otherwise only finalizers hold the pod
+		releaseVolumes(v, p, pod)
 		p.ForceDelete("pods", pod)
+	}
+}
+
+// releaseVolumes notes on the attachments of a pod that has passed its fence that they need not wait for an unmount.
+func releaseVolumes(v fsm.View, p *controllers.Plan, pod *corev1.Pod) {
+	for _, pv := range volumeutil.CSIVolumes(v, pod) {
+		if a := volumeutil.Attachment(v, pv, pod.Spec.NodeName); a != nil && a.Annotations[attachment.DetachingAnnotation] == "" {
+			next := a.DeepCopy()
+			volumeutil.Annotate(next, attachment.DetachingAnnotation, attachment.Fenced)
+			p.Update(volumeutil.Attachments, next)
+		}
 	}
 }
 

@@ -114,8 +114,7 @@ func untouched(pod *corev1.Pod) bool {
 
 // forced reports whether the pod waits for nothing but its finalizers.
 func forced(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp != nil && len(pod.Finalizers) > 0 &&
-		(pod.DeletionGracePeriodSeconds == nil || *pod.DeletionGracePeriodSeconds == 0)
+	return podutil.Forced(pod) && len(pod.Finalizers) > 0
 }
 
 func fail(p *controllers.Plan, pod *corev1.Pod, why *corev1.PodCondition) {

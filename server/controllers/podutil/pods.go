@@ -3,6 +3,7 @@ package podutil
 import (
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -90,4 +91,16 @@ func GeneratedName(owner metav1.OwnerReference, revision uint64, i int) string {
 	}
 	base := owner.Name + "-"
 	return base[:min(len(base), 58)] + string(suffix)
+}
+
+// Forced reports whether the pod was deleted without a grace period, so that only finalizers keep its object.
+func Forced(p *corev1.Pod) bool {
+	return p.DeletionTimestamp != nil && (p.DeletionGracePeriodSeconds == nil || *p.DeletionGracePeriodSeconds == 0)
+}
+
+// Stopped reports whether the pod has ended, or is being deleted and its status shows no running container.
+func Stopped(p *corev1.Pod) bool {
+	running := func(s corev1.ContainerStatus) bool { return s.State.Running != nil }
+	return podrules.HasEnded(p) || p.DeletionTimestamp != nil && !slices.ContainsFunc(p.Status.InitContainerStatuses, running) &&
+		!slices.ContainsFunc(p.Status.ContainerStatuses, running) && !slices.ContainsFunc(p.Status.EphemeralContainerStatuses, running)
 }

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	resourcev1 "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -28,6 +29,9 @@ func (w *Writer) withRefusals(changes []controllers.Change, errs []error) []cont
 			reason, message = "FailedToUpdateEndpointSlices", "Error updating: "
 		} else if ch.Verb != controllers.Create {
 			continue
+		}
+		if _, claim := ch.Object.(*resourcev1.ResourceClaim); claim {
+			reason = "FailedResourceClaimCreation"
 		}
 		if !errors.As(errs[i], &refused) {
 			continue

@@ -1,0 +1,114 @@
+package attachdetach
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+const (
+	name  = "attachdetach-controller"
+	nodes = "nodes"
+)
+
+// New returns the controller. Its keys are nodes, and volumes under their attachment.VolumeName.
+func New() controllers.Controller {
+	unused := unusedSince{}
+	return controllers.Controller{
+		Name:  name,
+		Begin: func() { clear(unused) },
+		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
+			"pods":             ofPod,
+			nodes:              ofNode,
+			volumeutil.Claims:  ofClaim,
+			volumeutil.Volumes: func(_ fsm.View, o *fsm.Object) []fsm.Key { return keysOf(o.Value.(*corev1.PersistentVolume)) },
+			volumeutil.Drivers: ofDriver,
+			volumeutil.Attachments: func(v fsm.View, o *fsm.Object) []fsm.Key {
+				unused.forget(v, o)
+				return ofAttachment(o.Value.(*storagev1.VolumeAttachment))
+			},
+		},
+		Plan: func(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
+			if key.Resource == nodes {
+				return planNode(v, key)
+			}
+			p := volumePlan{view: v, now: now, name: corev1.UniqueVolumeName(key.Name), unused: unused}
+			p.reconcile()
+			return p.Plan
+		},
+	}
+}
+
+// unusedSince has the time at which this leader first saw that no pod needs an attachment.
+type unusedSince map[types.UID]time.Time
+
+func (u unusedSince) of(a *storagev1.VolumeAttachment, now time.Time) time.Time {
+	if _, known := u[a.UID]; !known {
+		u[a.UID] = now
+	}
+	return u[a.UID]
+}
+
+// forget drops the time of an attachment that is gone or is needed again.
+func (u unusedSince) forget(v fsm.View, changed *fsm.Object) {
+	uid := changed.Value.GetUID()
+	if o, ok := v.Get(changed.Key); !ok || o.Value.GetUID() != uid || o.Value.GetAnnotations()[attachment.DetachingAnnotation] == "" {
+		delete(u, uid)
+	}
+}
+
+func volumeKey(name string) fsm.Key { return fsm.Key{Resource: volumeutil.Volumes, Name: name} }
+
+// keysOf returns the keys of the CSI volumes. It skips other volumes and nil.
+func keysOf(volumes ...*corev1.PersistentVolume) (keys []fsm.Key) {
+	for _, pv := range volumes {
+		if pv != nil && pv.Spec.CSI != nil {
+			keys = append(keys, volumeKey(string(attachment.VolumeName(pv.Spec.CSI))))
+		}
+	}
+	return keys
+}
+
+func ofPod(v fsm.View, o *fsm.Object) []fsm.Key {
+	return keysOf(volumeutil.CSIVolumes(v, o.Value.(*corev1.Pod))...)
+}
+
+func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
+	return keysOf(volumeutil.Volume(v, o.Value.(*corev1.PersistentVolumeClaim).Spec.VolumeName))
+}
+
+func ofDriver(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+	for pv := range volumeutil.All(v) {
+		if pv.Spec.CSI != nil && pv.Spec.CSI.Driver == o.Name {
+			keys = append(keys, keysOf(pv)...)
+		}
+	}
+	return keys
+}
+
+func ofAttachment(a *storagev1.VolumeAttachment) []fsm.Key {
+	volume := a.Annotations[attachment.VolumeAnnotation]
+	if volume == "" {
+		return nil
+	}
+	return []fsm.Key{volumeKey(volume), {Resource: nodes, Name: a.Spec.NodeName}}
+}
+
+// ofNode returns the node, and the volumes that wait to be detached from it.
+func ofNode(v fsm.View, node *fsm.Object) []fsm.Key {
+	keys := []fsm.Key{node.Key}
+	for o := range v.ByIndex(volumeutil.Attachments, kinds.ByNode, node.Name) {
+		if o.Value.GetAnnotations()[attachment.DetachingAnnotation] != "" {
+			keys = append(keys, ofAttachment(o.Value.(*storagev1.VolumeAttachment))...)
+		}
+	}
+	return keys
+}

@@ -1,0 +1,65 @@
+package attachdetach
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// user is a pod that has a node, has not ended, and uses a volume that must be attached.
+type user struct {
+	pod    *corev1.Pod
+	volume *corev1.PersistentVolume
+}
+
+// usersOf returns the users of a volume, the oldest first.
+func usersOf(v fsm.View, name corev1.UniqueVolumeName) (users []user) {
+	for o := range v.ByIndex(volumeutil.Volumes, kinds.ByCSIVolume, string(name)) {
+		pv := o.Value.(*corev1.PersistentVolume)
+		claim := boundClaim(v, pv)
+		if driver := volumeutil.Driver(v, pv.Spec.CSI.Driver); claim == nil || driver != nil && !ptr.Deref(driver.Spec.AttachRequired, true) {
+			continue
+		}
+		for o := range v.ByIndex("pods", kinds.ByClaim, claim.Namespace+"/"+claim.Name) {
+			if pod := o.Value.(*corev1.Pod); pod.Spec.NodeName != "" && !podrules.HasEnded(pod) && volumeutil.Uses(pod, claim) {
+				users = append(users, user{pod, pv})
+			}
+		}
+	}
+	slices.SortStableFunc(users, func(a, b user) int { return a.pod.CreationTimestamp.Compare(b.pod.CreationTimestamp.Time) })
+	return users
+}
+
+// boundClaim returns the volume's claim if both name each other, or nil.
+func boundClaim(v fsm.View, pv *corev1.PersistentVolume) *corev1.PersistentVolumeClaim {
+	ref := pv.Spec.ClaimRef
+	if ref == nil {
+		return nil
+	}
+	if c := volumeutil.Claim(v, ref.Namespace, ref.Name); c != nil && c.UID == ref.UID && c.Spec.VolumeName == pv.Name {
+		return c
+	}
+	return nil
+}
+
+func (u user) node() string { return u.pod.Spec.NodeName }
+
+// leaving reports whether the pod no longer holds the attachment. A fenced pod holds it until the end of its deletion, so
+// that this controller does not write the attachment at the same moment as package nodelifecycle.
+func (u user) leaving() bool {
+	return podutil.Forced(u.pod) || podutil.Stopped(u.pod) && !fence.Fenced(u.pod)
+}
+
+// exclusive reports whether only one node may have the volume.
+func (u user) exclusive() bool {
+	modes := u.volume.Spec.AccessModes
+	return !slices.Contains(modes, corev1.ReadWriteMany) && !slices.Contains(modes, corev1.ReadOnlyMany)
+}

@@ -1,0 +1,129 @@
+package attachdetach
+
+import (
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// unmountTimeout is how long a node that is not ready keeps a volume that no pod needs, as in Kubernetes.
+const unmountTimeout = 6 * time.Minute
+
+// volumePlan is the plan for one volume on all nodes.
+type volumePlan struct {
+	controllers.Plan
+	view   fsm.View
+	now    time.Time
+	name   corev1.UniqueVolumeName
+	unused unusedSince
+}
+
+func (p *volumePlan) reconcile() {
+	users := usersOf(p.view, p.name)
+	staying := slices.DeleteFunc(slices.Clone(users), user.leaving)
+	present, needed := byNode(users), byNode(staying)
+	holders := map[string]bool{} // the nodes that have an attachment in any state
+	for o := range p.view.ByIndex(volumeutil.Attachments, kinds.ByCSIVolume, string(p.name)) {
+		a := o.Value.(*storagev1.VolumeAttachment)
+		node := a.Spec.NodeName
+		holders[node] = true
+		switch {
+		case a.DeletionTimestamp != nil:
+		case len(needed[node]) > 0:
+			p.keep(a, needed[node])
+		default:
+			p.release(a, len(present[node]) > 0)
+		}
+	}
+	var waiting []user
+	for _, u := range staying {
+		switch {
+		case holders[u.node()]:
+		case len(holders) > 0 && u.exclusive():
+			waiting = append(waiting, u)
+		default:
+			holders[u.node()] = true
+			p.attach(u)
+		}
+	}
+	p.reportWaiting(waiting, slices.DeleteFunc(staying, func(u user) bool { return !holders[u.node()] }))
+}
+
+func byNode(users []user) map[string][]user {
+	groups := map[string][]user{}
+	for _, u := range users {
+		groups[u.node()] = append(groups[u.node()], u)
+	}
+	return groups
+}
+
+// attach creates the attachment for the user's node. It adopts an attachment of that name from a backup of another cluster.
+func (p *volumePlan) attach(u user) {
+	if a := volumeutil.Attachment(p.view, u.volume, u.node()); a != nil {
+		p.annotate(a, attachment.VolumeAnnotation, string(p.name))
+		return
+	}
+	p.Create(volumeutil.Attachments, &storagev1.VolumeAttachment{
+		ObjectMeta: metav1.ObjectMeta{Name: attachment.Name(u.volume.Spec.CSI, u.node()),
+			Annotations: map[string]string{attachment.VolumeAnnotation: string(p.name)}},
+		Spec: storagev1.VolumeAttachmentSpec{Attacher: u.volume.Spec.CSI.Driver, NodeName: u.node(),
+			Source: storagev1.VolumeAttachmentSource{PersistentVolumeName: new(u.volume.Name)}},
+	})
+}
+
+// keep calls a detachment off, or else tells the users how the attachment is doing.
+func (p *volumePlan) keep(a *storagev1.VolumeAttachment, users []user) {
+	if a.Annotations[attachment.DetachingAnnotation] == "" {
+		p.reportProgress(a, users)
+		return
+	}
+	next := a.DeepCopy()
+	delete(next.Annotations, attachment.DetachingAnnotation)
+	p.Update(volumeutil.Attachments, next)
+}
+
+// release takes the next step to detach a volume that no pod needs. leaving says that the node still has a pod's object.
+func (p *volumePlan) release(a *storagev1.VolumeAttachment, leaving bool) {
+	reason := a.Annotations[attachment.DetachingAnnotation]
+	if reason == "" {
+		p.annotate(a, attachment.DetachingAnnotation, attachment.Unused)
+		return
+	}
+	node, deadline := nodeNamed(p.view, a.Spec.NodeName), p.unused.of(a, p.now).Add(unmountTimeout)
+	switch {
+	case !a.Status.Attached, node != nil && !slices.Contains(node.Status.VolumesInUse, p.name):
+		p.Delete(volumeutil.Attachments, a.DeepCopy())
+	case node != nil && slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService }):
+		p.force(a, "the node is out of service")
+	case node != nil && podrules.NodeReady(node): // its agent reports the unmount
+	case reason == attachment.Fenced && !leaving && (node == nil || fence.Lost(node)):
+		p.force(a, "the node is lost, and has ended the volume's pod by itself")
+	case p.now.Before(deadline):
+		p.At(deadline)
+	default:
+		p.force(a, "the node is not ready, and has not unmounted the volume in 6 minutes")
+	}
+}
+
+// force detaches a volume that may still be mounted.
+func (p *volumePlan) force(a *storagev1.VolumeAttachment, why string) {
+	p.Delete(volumeutil.Attachments, a.DeepCopy())
+	p.reportForced(a, why)
+}
+
+func (p *volumePlan) annotate(a *storagev1.VolumeAttachment, key, value string) {
+	next := a.DeepCopy()
+	volumeutil.Annotate(next, key, value)
+	p.Update(volumeutil.Attachments, next)
+}

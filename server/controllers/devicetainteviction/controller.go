@@ -1,0 +1,139 @@
+package devicetainteviction
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/podutil"
+)
+
+const (
+	pods           = "pods"
+	claims         = "resourceclaims.resource.k8s.io"
+	resourceSlices = "resourceslices.resource.k8s.io"
+	rules          = "devicetaintrules.resource.k8s.io"
+)
+
+// allPods is the key whose plan makes every pod with a device dirty. Many taints at once thus cost one pass over the claims.
+var allPods = fsm.Key{Resource: claims}
+
+// evictor has the UIDs of the evicted pods by the UID of the rule.
+type evictor map[types.UID]sets.Set[types.UID]
+
+// New returns the controller. Its keys are pods and rules.
+func New() controllers.Controller {
+	e := evictor{}
+	return controllers.Controller{
+		Name: "device-taint-eviction-controller",
+		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
+			pods: ofPod, claims: ofClaim, resourceSlices: ofSlice, rules: e.ofRule,
+		},
+		Plan: e.plan,
+	}
+}
+
+func (e evictor) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan) {
+	switch o, ok := v.Get(key); {
+	case key == allPods:
+		for claim := range allocatedClaims(v) {
+			p.Next = append(p.Next, consumers(claim)...)
+		}
+	case !ok:
+	case key.Resource == rules:
+		e.report(v, &p, o.Value.(*resourcev1.DeviceTaintRule), now)
+	default:
+		e.evict(v, &p, o.Value.(*corev1.Pod), now)
+	}
+	return p
+}
+
+// evict deletes the pod when its first toleration ends.
+func (e evictor) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, now time.Time) {
+	threats := threatsTo(v, pod)
+	if len(threats) == 0 {
+		return
+	}
+	if first := slices.MinFunc(threats, func(a, b threat) int { return a.at.Compare(b.at) }); now.Before(first.at) {
+		p.At(first.at)
+		return
+	}
+	next := pod.DeepCopy()
+	podutil.SetCondition(next, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue,
+		Reason: "DeletionByDeviceTaintManager", Message: "Device Taint manager: deleting due to NoExecute taint",
+		ObservedGeneration: pod.Generation, LastTransitionTime: metav1.NewTime(now.Truncate(time.Second))})
+	p.Delete(pods, next)
+	p.Report(pods, pod, corev1.EventTypeNormal, "DeviceTaintManagerEviction", "Marking for deletion")
+	for _, t := range threats {
+		if t.rule == "" {
+			continue
+		}
+		if e[t.rule] == nil {
+			e[t.rule] = sets.New[types.UID]()
+		}
+		e[t.rule].Insert(pod.UID)
+	}
+}
+
+func ofPod(v fsm.View, o *fsm.Object) []fsm.Key {
+	if len(podrules.ResourceClaims(o.Value.(*corev1.Pod))) == 0 {
+		return nil
+	}
+	return append(allRules(v), o.Key)
+}
+
+func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
+	return append(allRules(v), consumers(o.Value.(*resourcev1.ResourceClaim))...)
+}
+
+func ofSlice(_ fsm.View, o *fsm.Object) []fsm.Key {
+	if slices.ContainsFunc(o.Value.(*resourcev1.ResourceSlice).Spec.Devices, func(d resourcev1.Device) bool {
+		return slices.ContainsFunc(d.Taints, evicts)
+	}) {
+		return []fsm.Key{allPods}
+	}
+	return nil
+}
+
+func (e evictor) ofRule(v fsm.View, o *fsm.Object) []fsm.Key {
+	if stored, ok := v.Get(o.Key); !ok || stored.Value.GetUID() != o.Value.GetUID() {
+		delete(e, o.Value.GetUID())
+	}
+	return []fsm.Key{o.Key, allPods}
+}
+
+func allRules(v fsm.View) (keys []fsm.Key) {
+	for o := range v.List(rules, "") {
+		keys = append(keys, o.Key)
+	}
+	return keys
+}
+
+// consumers returns the keys of the pods that the claim is reserved for.
+func consumers(claim *resourcev1.ResourceClaim) (keys []fsm.Key) {
+	for _, r := range claim.Status.ReservedFor {
+		if r.APIGroup == "" && r.Resource == pods {
+			keys = append(keys, fsm.Key{Resource: pods, Namespace: claim.Namespace, Name: r.Name})
+		}
+	}
+	return keys
+}
+
+func allocatedClaims(v fsm.View) iter.Seq[*resourcev1.ResourceClaim] {
+	return func(yield func(*resourcev1.ResourceClaim) bool) {
+		for o := range v.List(claims, "") {
+			if claim := o.Value.(*resourcev1.ResourceClaim); claim.Status.Allocation != nil && !yield(claim) {
+				return
+			}
+		}
+	}
+}
