@@ -1,7 +1,6 @@
 package reset
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -125,6 +124,6 @@ func planFolder(p *plan, title string, f folder, claims map[string]string) error
 		}
 	}
 	items := append([]string{dir + ": " + strings.Join(slices.Compact(tops), " ")}, volumes...)
-	p.add(title, items, func(context.Context) error { return f.remove() })
+	p.add(title, items, f.remove)
 	return nil
 }

@@ -1,17 +1,18 @@
 package reset
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // folder is a folder in which Holt has made what the patterns of content match. dir has no links.
@@ -85,11 +86,11 @@ func (f folder) survey() (survey, error) {
 }
 
 // remove must run after the pods' end, so that nothing mounts or links meanwhile.
-func (f folder) remove() error {
+func (f folder) remove(ctx context.Context) error {
 	if _, err := os.Lstat(f.dir); os.IsNotExist(err) {
 		return nil
 	}
-	if err := f.unmountPods(); err != nil {
+	if err := f.unmountPods(ctx); err != nil {
 		return err
 	}
 	s, err := f.survey()
@@ -115,40 +116,21 @@ func (f folder) remove() error {
 	return nil
 }
 
-func (f folder) unmountPods() error {
+func (f folder) unmountPods(ctx context.Context) error {
 	for {
-		mounts, err := mountsBelow(f.dir)
-		i := slices.IndexFunc(mounts, f.isPodMount)
+		all, err := mountsBelow(f.dir)
+		i := slices.IndexFunc(all, f.isPodMount)
 		if err != nil || i < 0 {
 			return err
 		}
-		if err := detach(mounts[i]); err != nil {
-			return fmt.Errorf("unmount %s: %w", mounts[i], err)
-		}
-	}
-}
-
-// detach unmounts a tree of mounts. The kernel takes the tree away at once, but the call then waits for a dead NFS server.
-func detach(dir string) error {
-	done := make(chan error, 1)
-	go func() {
 		// The copy of a shared mount would pass the unmounting of its children on to the original.
-		err := unix.Mount("", dir, "", unix.MS_PRIVATE|unix.MS_REC, "")
-		if err == nil {
-			err = unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		if err := unix.Mount("", all[i], "", unix.MS_PRIVATE|unix.MS_REC, ""); err != nil {
+			return fmt.Errorf("unmount %s: %w", all[i], err)
 		}
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return err
-	case <-time.After(5 * time.Second):
+		if err := mounts.Detach(ctx, all[i]); err != nil {
+			return err
+		}
 	}
-	mounts, err := mountsBelow(filepath.Dir(dir))
-	if slices.Contains(mounts, dir) {
-		return errors.New("its file system does not answer")
-	}
-	return err
 }
 
 // mountsBelow returns the mount points below dir, parents first.
