@@ -12,9 +12,8 @@ import (
 
 var claimAdvice = []advice{
 	{"not found", "create the StorageClass, or create the claim again with a class that kubectl get storageclass lists"},
-	{"access modes", "create the claim again with ReadWriteOnce, which the pods of one node can share, or provide a PersistentVolume"},
+	{"access modes", "create the claim again with ReadWriteOnce, which the pods of one node can share, or with the class of a CSI driver, or provide an NFS volume"},
 	{"no-provisioner", "create a PersistentVolume of that class, with the claim's size and access modes"},
-	{"external provisioner", "start that provisioner, or create the claim again with the class local"},
 	{"no storage class is set", "create a PersistentVolume that fits, or create the claim again with a storageClassName"},
 	{"already bound", "name another volume in a new claim, or remove the volume's claimRef if its data may be reused"},
 	{"", "change the class or the volume as the message says, or create the claim again without that demand"},
@@ -26,6 +25,9 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 	case corev1.ClaimBound:
 		v.state("is bound to the volume %s", c.Spec.VolumeName)
 		v.unchecked("the volume's data and free space")
+		if len(v.chain) == 0 { // a resize keeps no pod from a node
+			v.resize(c)
+		}
 		return
 	case corev1.ClaimLost:
 		v.state("is lost")
@@ -42,14 +44,24 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 		v.note("it gets its volume once its pod has a node")
 	case "WaitForFirstConsumer":
 		v.note("it gets its volume once a pod uses it")
-	case "ExternalProvisioning": // only that provisioner knows more
-		if failed := v.lastEvent(c, "ProvisioningFailed"); failed != nil && failed.Source.Component != persistentvolume.New().Name {
-			v.fail(failed.Message, "read the log of the class's provisioner", v.kubectl("describe"))
-		} else {
-			v.add(errorIf(v.Now.Sub(c.CreationTimestamp.Time) > slowStart), e.Message, adviceFor(claimAdvice, e.Message), v.kubectl("describe"))
-		}
+	case "ExternalProvisioning":
+		v.provisioning(c, e.Message)
 	default:
 		v.fail(e.Message, adviceFor(claimAdvice, e.Message), "")
+	}
+}
+
+// provisioning explains a claim that waits for an external provisioner. Only its Events tell whether that provisioner runs.
+func (v visit) provisioning(c *corev1.PersistentVolumeClaim, waiting string) {
+	const readLog = "read the log of the class's provisioner"
+	slow := errorIf(v.Now.Sub(c.CreationTimestamp.Time) > slowStart)
+	switch failed, began := v.lastEvent(c, "ProvisioningFailed"), v.lastEvent(c, "Provisioning"); {
+	case failed != nil && failed.Source.Component != persistentvolume.New().Name:
+		v.fail(failed.Message, readLog, v.kubectl("describe"))
+	case began != nil:
+		v.add(slow, began.Message, "wait, or "+readLog, v.kubectl("describe"))
+	default:
+		v.add(slow, joined("no provisioner has answered", waiting), "start that provisioner, or create the claim again with the class local", v.kubectl("describe"))
 	}
 }
 

@@ -6,6 +6,8 @@
 //	placement       the scheduler's filters
 //	refused pods    the controller's plan, and the Event of admission's last refusal
 //	claims          the plan of the volumes' controller
+//	CSI volumes     CSINodes, VolumeAttachments, and the conditions of claims
+//	devices         ResourceClaims and their classes, then the scheduler's allocator
 //	containers      the statuses and Events that agents write
 //	sites           the translation, the nodes' reports, the proxy's parser of password files
 //	policies        the model that agents enforce

@@ -69,6 +69,8 @@ func label(resource, name string) string {
 	kind := strings.TrimSuffix(GroupResource(resource).Resource, "s")
 	if stem, ok := strings.CutSuffix(kind, "ie"); ok {
 		kind = stem + "y"
+	} else if strings.HasSuffix(kind, "sse") {
+		kind = strings.TrimSuffix(kind, "e")
 	}
 	if i := slices.IndexFunc(Kinds, func(k Kind) bool { return k.Resource == resource }); i >= 0 {
 		kind = Kinds[i].Name

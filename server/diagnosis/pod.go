@@ -19,20 +19,12 @@ import (
 // slowStart is how long a pod may be unready before its failing probe is an error.
 const slowStart = 5 * time.Minute
 
-var (
-	failureAdvice = []advice{
-		{"DeadlineExceeded", "raise activeDeadlineSeconds, and create the pod again"},
-		{"Evicted", "raise the pod's requests or limits for that resource, or free the resource on the node; then delete the pod"},
-		{"OutOf", "remove nodeName, so that the scheduler finds a node with room, or request less"},
-		{"", "remove that cause; then delete the pod, and create it again unless a controller does"},
-	}
-	setupAdvice = []advice{
-		{"not found", "create the missing object in the pod's namespace, correct its name in the volume, or mark the volume optional"},
-		{"non-existent", "add the key to the object, or correct the volume's items"},
-		{"no such file", "create the path on the node, or change the volume's path or type"},
-		{"", "remove that cause; the agent tries again by itself"},
-	}
-)
+var failureAdvice = []advice{
+	{"DeadlineExceeded", "raise activeDeadlineSeconds, and create the pod again"},
+	{"Evicted", "raise the pod's requests or limits for that resource, or free the resource on the node; then delete the pod"},
+	{"OutOf", "remove nodeName, so that the scheduler finds a node with room, or request less"},
+	{"", "remove that cause; then delete the pod, and create it again unless a controller does"},
+}
 
 func (v visit) pod(pod *corev1.Pod) {
 	switch {
@@ -85,6 +77,7 @@ func (v visit) unscheduled(pod *corev1.Pod) {
 	v.checked("claims", "the scheduler's filters")
 	before := len(v.d.Findings)
 	v.claimsOf(pod)
+	v.resourceClaimsOf(pod)
 	condition := ptr.Deref(podutil.Condition(pod, corev1.PodScheduled), corev1.PodCondition{})
 	switch {
 	case len(v.d.Findings) > before: // no node helps
@@ -143,10 +136,16 @@ func (v visit) placed(pod *corev1.Pod) {
 	}
 	for c, s := range containers(pod) {
 		v.container(pod, c, s)
+		v.unhealthyDevices(c, s)
+	}
+	if pod.Status.Phase == corev1.PodPending && len(v.d.Findings) == before {
+		v.resourceClaimsOf(pod)
+		v.driversOf(pod)
 	}
 	if ready.Status != corev1.ConditionTrue && len(v.d.Findings) == before {
 		v.unready(pod, ready)
 	}
+	v.resizesOf(pod)
 	v.egress(pod)
 }
 
@@ -180,8 +179,8 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 			"start the node; if the node is ready, look for a webhook that refuses the pod's status", "holt status")
 	case ready.Reason == "ReadinessGatesNotReady":
 		v.warn(joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
-	case last.Type == corev1.EventTypeWarning && (last.Reason == "FailedMount" || last.Reason == "FailedCreatePodSandBox"):
-		v.fail(joined(last.Reason, last.Message), adviceFor(setupAdvice, last.Message), describe)
+	case last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil:
+		v.fail(joined(last.Reason, last.Message), adviceFor(setupAdvice[last.Reason], last.Message), describe)
 	case probe != nil:
 		v.add(errorIf(v.Now.Sub(ready.LastTransitionTime.Time) > slowStart), joined(cause, probe.Message),
 			"correct the probe's port and path, or read in the log why the program does not answer", logsOfAll(pod))

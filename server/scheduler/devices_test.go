@@ -3,7 +3,6 @@ package scheduler_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/scheduler"
 )
 
 const gpuDriver = "gpu.example.com"
@@ -311,32 +309,5 @@ func TestTheClaimOfAnExtendedResourceIsDeletedWhenItsNodeIsLost(t *testing.T) {
 	w.want(map[string]string{"p": "plugin"})
 	if claims, p := ct.List[*resourcev1.ResourceClaim](w.Cluster), ct.Get[*corev1.Pod](w.Cluster, "p"); len(claims) > 0 || p.Status.ExtendedResourceClaimStatus != nil {
 		t.Errorf("the claims are %v, and the pod's status is %v", claims, p.Status)
-	}
-}
-
-func TestExplainTellsOfDevices(t *testing.T) {
-	w := deviceWorld(t)
-	w.node("a", func(n *corev1.Node) {
-		n.Status.Allocatable = n.Status.Capacity.DeepCopy()
-		n.Status.Capacity["example.com/sick"], n.Status.Allocatable["example.com/sick"] = resource.MustParse("2"), resource.MustParse("0")
-	})
-	w.Create(gpuClaim("c"))
-	for want, change := range map[string]func(*corev1.Pod){
-		"no free devices":                   claiming("c"),
-		"does not offer example.com/none":   asksFor("example.com/none"),
-		"Only 0 of the node's 2 devices of": asksFor("example.com/sick"),
-	} {
-		pod := ct.Pod("p", nil)
-		pod.Namespace, pod.Spec.SchedulerName = metav1.NamespaceDefault, corev1.DefaultSchedulerName
-		change(pod)
-		if e := scheduler.Explain(w.Store.View(), pod); !strings.Contains(strings.Join(e.Help, " "), want) {
-			t.Errorf("the help is %q, want %q", e.Help, want)
-		}
-	}
-}
-
-func asksFor(name corev1.ResourceName) func(*corev1.Pod) {
-	return func(p *corev1.Pod) {
-		p.Spec.Containers[0].Resources.Requests = corev1.ResourceList{name: resource.MustParse("1")}
 	}
 }

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
@@ -63,15 +65,21 @@ func Explain(v fsm.View, pod *corev1.Pod) Explanation {
 
 func (e *Explanation) evaluate(cache *clusterCache, pod *corev1.Pod) {
 	admitted := 0
-	if a := cache.begin(pod, &provisioning{}); a.devices != nil {
-		a.devices.Search(cache.deviceNodes(pod), new(bool))
+	var taken sets.Set[string]
+	if devices := cache.begin(pod, &provisioning{}).devices; devices != nil {
+		devices.Search(cache.deviceNodes(pod), new(bool))
+		taken = devices.Taken(cache.deviceNodes(pod))
 	}
 	checks := cache.checks(pod, anyFilter)
 	for _, slot := range cache.order {
 		verdict := Verdict{Node: cache.slots[slot].obj.Name}
 		for i := range checks {
-			// A node that another filter rules out is not searched for devices.
-			if c := &checks[i]; !c.admits(slot) && (len(verdict.Refusals) == 0 || c.why(slot)[0] != dra.Unsearched) {
+			switch c := &checks[i]; {
+			case c.admits(slot):
+			case c.why(slot)[0] == dra.Unsearched && len(verdict.Refusals) > 0: // another filter has ruled the node out
+			case c.why(slot)[0] == dra.NoDevices && taken.Has(verdict.Node):
+				verdict.Refusals = append(verdict.Refusals, Refusal{c.name, []string{dra.NoDevices + ": the devices are taken"}, false, []string{takenHelp}})
+			default:
 				verdict.Refusals = append(verdict.Refusals, Refusal{c.name, c.why(slot), c.unresolvable, help(cache, c, slot, pod)})
 			}
 		}
@@ -170,12 +178,15 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 	return []string{strings.Join(c.why(slot), ", ")}
 }
 
+const takenHelp = "Other claims have the node's devices: delete a pod that holds such devices, or add devices. " +
+	"kubectl get resourceclaims -A lists the claims."
+
 // deviceHelp returns advice for a reason of the filter DynamicResources.
 func deviceHelp(reason string) string {
 	switch {
 	case reason == dra.NoDevices:
-		return "The node has no free devices that the pod's claims select and tolerate: delete a pod that holds such devices, or ask for others. " +
-			"kubectl get resourceslices,resourceclaims,devicetaintrules -A lists the devices, their users and their taints."
+		return "The node does not have the devices that the pod's claims select and tolerate: start their DRA driver there, or correct the claims. " +
+			"kubectl get resourceslices,devicetaintrules -o yaml shows the devices and their taints."
 	case reason == dra.Unavailable:
 		return "A ResourceClaim of the pod is allocated on another node: make room there, or give the pod a claim of its own."
 	case reason == dra.Unsearched, strings.HasPrefix(reason, "timed out"):
@@ -205,6 +216,8 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 	for name, want := range need.more {
 		switch capacity, allocatable := n.obj.Status.Capacity[name], n.obj.Status.Allocatable[name]; {
 		case want <= max(0, n.more[name]) || cache.devices.Provides(name, n.obj):
+		case strings.HasPrefix(string(name), resourcev1.ResourceDeviceClassPrefix):
+			help = append(help, fmt.Sprintf("The DeviceClass of %s does not exist: install its DRA driver, or correct the resource's name.", name))
 		case !podrules.IsExtendedResource(name):
 			lack(name, want, n.more[name])
 		case capacity.IsZero():

@@ -144,7 +144,7 @@ func (r *Request) Refuse(node *corev1.Node) string {
 		return r.stop
 	}
 	for _, c := range r.allocated {
-		_, why := bindingState(c, r.inv.now)
+		_, why := BindingState(c, r.inv.now)
 		if s := c.Status.Allocation.NodeSelector; s != nil && !nodeselector.Matches(node, s) {
 			why = cmp.Or(why, Unavailable)
 		}

@@ -31,7 +31,7 @@ func (r *Request) Reserve(p *controllers.Plan, node *corev1.Node) (until time.Ti
 		}
 		status := &r.inv.edit(c).claim.Status
 		status.ReservedFor = append(status.ReservedFor, resourcev1.ResourceClaimConsumerReference{Resource: "pods", Name: r.pod.Name, UID: r.pod.UID})
-		if waits, _ := bindingState(c, r.inv.now); waits {
+		if waits, _ := BindingState(c, r.inv.now); waits {
 			p.Record("pods", r.pod, corev1.EventTypeNormal, "BindingConditionsPending", "waiting for binding conditions for device on node "+node.Name)
 		}
 	}
@@ -41,7 +41,7 @@ func (r *Request) Reserve(p *controllers.Plan, node *corev1.Node) (until time.Ti
 		}
 	}
 	for _, c := range claims {
-		if waits, _ := bindingState(c, r.inv.now); waits {
+		if waits, _ := BindingState(c, r.inv.now); waits {
 			return ptr.Deref(c.Status.Allocation.AllocationTimestamp, metav1.NewTime(r.inv.now)).Add(bindingTimeout)
 		}
 	}
@@ -84,9 +84,9 @@ func (r *Request) Release() (changed bool) {
 	return changed
 }
 
-// bindingState reports whether a device of the allocated claim has unmet binding conditions. failure says why the device will
+// BindingState reports whether a device of the allocated claim has unmet binding conditions. failure says why the device will
 // never meet them.
-func bindingState(c *resourcev1.ResourceClaim, now time.Time) (waits bool, failure string) {
+func BindingState(c *resourcev1.ResourceClaim, now time.Time) (waits bool, failure string) {
 	for _, device := range c.Status.Allocation.Devices.Results {
 		if len(device.BindingConditions) == 0 {
 			continue

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"iter"
 	"maps"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -161,6 +162,23 @@ func (r *Request) missing(nodes iter.Seq[*corev1.Node]) (missing []*corev1.Node)
 		}
 	}
 	return missing
+}
+
+// Taken returns the nodes that refuse the pod only because other claims have their devices. It blocks up to the Timeout.
+func (r *Request) Taken(nodes iter.Seq[*corev1.Node]) sets.Set[string] {
+	taken := sets.New[string]()
+	refusing := slices.DeleteFunc(slices.Collect(nodes), func(n *corev1.Node) bool { return r.verdicts[n.Name].refusal != NoDevices })
+	if len(refusing) == 0 {
+		return taken
+	}
+	input := r.inv.snapshot(r.query, refusing)
+	input.allocations = nil
+	for node, v := range input.allocate(context.Background(), r.inv.searches.selectors, r.inv.searches.Timeout) {
+		if v.refusal == "" {
+			taken.Insert(node)
+		}
+	}
+	return taken
 }
 
 func (all *searches) hasRoom(namespace string) bool {

@@ -1,0 +1,164 @@
+package diagnosis
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+)
+
+// slowAttach is how long an attacher may stay silent before that is an error.
+const slowAttach = 2 * time.Minute
+
+// boundClaims yields the pod's bound claims that the caller may read, each with its visit.
+func (v visit) boundClaims(pod *corev1.Pod) iter.Seq2[visit, *corev1.PersistentVolumeClaim] {
+	return func(yield func(visit, *corev1.PersistentVolumeClaim) bool) {
+		for i := range pod.Spec.Volumes {
+			name, _ := volumeutil.ClaimOf(pod, &pod.Spec.Volumes[i])
+			if name == "" {
+				continue
+			}
+			next := v.at(claims, pod.Namespace, name)
+			if c, _ := read[*corev1.PersistentVolumeClaim](next); c != nil && c.Status.Phase == corev1.ClaimBound && !yield(next, c) {
+				return
+			}
+		}
+	}
+}
+
+// driversOf examines the CSI volumes of a pod that has a node, and has not started.
+func (v visit) driversOf(pod *corev1.Pod) {
+	for i := range pod.Spec.Volumes {
+		if inline := pod.Spec.Volumes[i].CSI; inline != nil {
+			v.unregistered(inline.Driver, pod.Spec.NodeName)
+		}
+	}
+	for next, c := range v.boundClaims(pod) {
+		next.at(volumeutil.Volumes, "", c.Spec.VolumeName).csiVolume(pod.Spec.NodeName)
+	}
+}
+
+// resizesOf examines the sizes of the pod's claims. A survey comes to the claims by itself.
+func (v visit) resizesOf(pod *corev1.Pod) {
+	if v.Survey {
+		return
+	}
+	for next, c := range v.boundClaims(pod) {
+		next.resize(c)
+	}
+}
+
+// csiVolume examines whether the node can mount the visit's PersistentVolume.
+func (v visit) csiVolume(node string) {
+	pv, _ := read[*corev1.PersistentVolume](v)
+	if pv == nil || pv.Spec.CSI == nil || v.unregistered(pv.Spec.CSI.Driver, node) {
+		return
+	}
+	if driver := volumeutil.Driver(v.View, pv.Spec.CSI.Driver); driver != nil && !ptr.Deref(driver.Spec.AttachRequired, true) {
+		return
+	}
+	next := v.at(volumeutil.Attachments, "", attachment.Name(pv.Spec.CSI, node))
+	switch a, allowed := read[*storagev1.VolumeAttachment](next); {
+	case a != nil:
+		next.attachment(a)
+	case allowed:
+		all, _ := list[*storagev1.VolumeAttachment](v, volumeutil.Attachments)
+		if i := slices.IndexFunc(all, func(a *storagev1.VolumeAttachment) bool {
+			return a.Name == attachment.Name(pv.Spec.CSI, a.Spec.NodeName)
+		}); i >= 0 {
+			v.attachedElsewhere(all[i])
+		}
+	}
+}
+
+// unregistered reports a CSI driver that the node does not list in its CSINode.
+func (v visit) unregistered(driver, node string) bool {
+	if !v.may(volumeutil.CSINodes, "", node) || volumeutil.NodeDriver(v.View, node, driver) != nil {
+		return false
+	}
+	v.fail("the CSI driver "+driver+" is not registered on node "+node, nextRegister,
+		"kubectl get pods -A --field-selector spec.nodeName="+node)
+	return true
+}
+
+func (v visit) attachment(a *storagev1.VolumeAttachment) {
+	switch {
+	case a.DeletionTimestamp != nil:
+		v.detaching(a)
+	case a.Status.Attached:
+	case a.Status.AttachError != nil:
+		v.fail(joined("the attachment to node "+a.Spec.NodeName+" has failed", a.Status.AttachError.Message), nextAttachError, v.kubectl("describe"))
+	default:
+		v.add(errorIf(v.Now.Sub(a.CreationTimestamp.Time) > slowAttach), "waits for the attacher of "+a.Spec.Attacher, nextAttacher, v.kubectl("describe"))
+	}
+}
+
+func (v visit) detaching(a *storagev1.VolumeAttachment) {
+	failure := ptr.Deref(a.Status.DetachError, storagev1.VolumeError{}).Message
+	v.add(errorIf(failure != "" || v.Now.Sub(a.DeletionTimestamp.Time) > slowAttach), joined("is still being detached from node "+a.Spec.NodeName, failure),
+		"start the attacher of "+a.Spec.Attacher+", or read its log", v.kubectl("describe"))
+}
+
+// attachedElsewhere explains a volume that only one node may have.
+func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
+	if a.DeletionTimestamp != nil {
+		v.at(volumeutil.Attachments, "", a.Name).detaching(a)
+		return
+	}
+	cause, next := "is still attached to node "+a.Spec.NodeName, v.at(nodes, "", a.Spec.NodeName)
+	switch n, allowed := read[*corev1.Node](next); {
+	case !allowed || n != nil && podrules.NodeReady(n):
+		v.warn(cause, "delete the pod that uses the volume there, or run both pods on one node; a Deployment needs the strategy Recreate",
+			"kubectl get pods -A --field-selector spec.nodeName="+a.Spec.NodeName)
+	case n == nil:
+		v.warn(cause+", which does not exist", "wait: the volume is detached 6 minutes after its last pod there is gone", "")
+	default:
+		command := next.change("taint")
+		if command != "" {
+			command += " " + corev1.TaintNodeOutOfService + "=nodeshutdown:NoExecute"
+		}
+		v.fail(cause+", which is not ready", "start that node; or switch it off, and only then give it the out-of-service taint, "+
+			"which detaches the volume at once", command)
+	}
+}
+
+// resize explains a bound claim that does not have the size or the VolumeAttributesClass that it asks for.
+func (v visit) resize(c *corev1.PersistentVolumeClaim) {
+	const readLog = "read the log of the CSI driver and its resizer"
+	condition := func(t corev1.PersistentVolumeClaimConditionType) *corev1.PersistentVolumeClaimCondition {
+		i := slices.IndexFunc(c.Status.Conditions, func(have corev1.PersistentVolumeClaimCondition) bool {
+			return have.Type == t && have.Status == corev1.ConditionTrue
+		})
+		if i < 0 {
+			return nil
+		}
+		return &c.Status.Conditions[i]
+	}
+	if failed := condition(corev1.PersistentVolumeClaimVolumeModifyVolumeError); failed != nil {
+		v.warn(joined("the change of its VolumeAttributesClass has failed", failed.Message), readLog+", or name another class", v.kubectl("describe"))
+	}
+	have, want := c.Status.Capacity.Storage(), c.Spec.Resources.Requests.Storage()
+	if have.IsZero() || want.Cmp(*have) <= 0 {
+		return
+	}
+	cause := "its resize from " + have.String() + " to " + want.String()
+	switch failed := cmp.Or(condition(corev1.PersistentVolumeClaimControllerResizeError), condition(corev1.PersistentVolumeClaimNodeResizeError)); {
+	case failed != nil:
+		v.warn(joined(cause+" has failed", failed.Message), readLog+", or request a smaller size", v.kubectl("describe"))
+	case condition(corev1.PersistentVolumeClaimFileSystemResizePending) != nil:
+		v.warn(cause+" waits for a node to grow the file system", "start a pod that uses the claim; restart the pod if the driver resizes only unused volumes",
+			v.kubectl("describe"))
+	case condition(corev1.PersistentVolumeClaimResizing) != nil:
+		v.warn(cause+" is in progress", "wait, or "+readLog, v.kubectl("describe"))
+	default:
+		v.warn(cause+" waits for a resizer", "start the CSI driver's resizer; only volumes of CSI and of the class local can grow", v.kubectl("describe"))
+	}
+}
