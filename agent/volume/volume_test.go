@@ -109,7 +109,9 @@ func (f *fixture) restart() {
 	}, slog.New(slog.DiscardHandler))
 }
 
-func (f *fixture) inKubelet(path string) string { return filepath.Join(f.node.Paths.Pods(), "uid", path) }
+func (f *fixture) inKubelet(path string) string {
+	return filepath.Join(f.node.Paths.Pods(), "uid", path)
+}
 
 // remove ends the pod, and checks that nothing is left in the kubelet folder.
 func (f *fixture) remove() {
