@@ -29,7 +29,7 @@ func (p plantedSecrets) plant(place string) string {
 // plantSecrets puts secrets into objects and into the log of server-1, and adds that server's real keys.
 func plantSecrets(t *testing.T, c *harness.Cluster) plantedSecrets {
 	p := plantedSecrets{}
-	applyTemplate(t, c, "secrets.yaml", p.plant)
+	applyTemplate(t, c, "machine/secrets.yaml", p.plant)
 	lines := os.Expand(`time=1 level=WARN msg="a node joins $message" token=$key error="proxy http://u:$proxy@127.0.0.1:1: connection refused"
 panic: $panic
 `, p.plant)

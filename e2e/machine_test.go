@@ -74,9 +74,9 @@ func (h hostShell) checkNothingLeft(c *harness.Cluster) {
 
 func applyTemplate(t *testing.T, c *harness.Cluster, name string, value func(string) string) {
 	t.Helper()
-	template, err := os.ReadFile(filepath.Join("testdata", "machine", name))
+	template, err := os.ReadFile(filepath.Join("testdata", name))
 	testkit.Must(t, err)
-	file := filepath.Join(t.TempDir(), name)
+	file := filepath.Join(t.TempDir(), filepath.Base(name))
 	testkit.Must(t, os.WriteFile(file, []byte(os.Expand(string(template), value)), 0o600))
 	testkit.Must(t, harness.AwaitCommand(within(t, 2*bound), "applying "+name, func(ctx context.Context) error {
 		_, err := c.Kubectl(ctx, "apply", "-f", file)
@@ -91,7 +91,7 @@ func TestMachineCommands(t *testing.T) {
 	one, two, three := hostShell{t, c.Servers()[0]}, hostShell{t, c.Servers()[1]}, hostShell{t, c.Servers()[2]}
 	worker, hostPath := hostShell{t, c.Agents()[0]}, t.TempDir()
 	testkit.Must(t, os.WriteFile(hostPath+"/precious", nil, 0o600))
-	applyTemplate(t, c, "volumes.yaml", func(string) string { return hostPath })
+	applyTemplate(t, c, "machine/volumes.yaml", func(string) string { return hostPath })
 	secrets := plantSecrets(t, c)
 	_, err := c.AwaitPods(within(t, 2*bound), "default", "app=keeper", 2, harness.Ready)
 	testkit.Must(t, err)

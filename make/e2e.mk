@@ -8,7 +8,7 @@ KILLS       ?= 50
 # -p 2: the chaos run and the other packages take turns beside package e2e, whatever the number of cores.
 E2E = HOLT_TEST_ROOT=1 go test -count=1 -p 2 -timeout $(E2E_TIMEOUT)
 
-e2e: build available-releases images kubectl helm operator csi test-packages postgresql alerts ## clusters of several hosts on this machine, and a short chaos run
+e2e: build available-releases images kubectl helm operator csi devices test-packages postgresql alerts ## clusters of several hosts on this machine, and a short chaos run
 	$(E2E) ./e2e/...
 	@for release in $(RELEASED); do \
 		[ -x bin/holt-$$release ] || echo "Skipped the tests that run release $$release, such as the upgrade from it: $(NO_HISTORY)"; \
@@ -26,6 +26,14 @@ operator:
 
 csi:
 	go -C e2e/programs/csi build -ldflags '-s -w' -o $(CURDIR)/bin/csi .
+
+devices:
+	go -C e2e/programs/devices build -ldflags '-s -w' -o $(CURDIR)/bin/devices .
+
+e2e-devices: build images kubectl devices test-packages ## Kubernetes' sample device plug-in through restarts, an update and a power cut
+	$(call install,busybox-static)
+	go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w' -o $(CURDIR)/bin/ k8s.io/kubernetes/test/images/sample-device-plugin
+	HOLT_SAMPLE_DEVICE_PLUGIN=$(CURDIR)/bin/sample-device-plugin $(E2E) -v -run '^TestSampleDevicePlugin$$' ./e2e
 
 alerts: prometheus ## the shipped alert rules, checked and tested by promtool
 	cd packaging/monitoring && $(CURDIR)/bin/promtool check rules alerts.yaml && $(CURDIR)/bin/promtool test rules alerts_test.yaml
