@@ -11,7 +11,7 @@
   - '^warning that Holt \w+: .* \| create .* = "a{150}'
 - manual: no warning that Endpoints are deprecated
   match:
-  - '^warning that Holt lacks: (v1 Endpoints is deprecated|spec.serviceAccountTokenInSecrets)'
+  - '^warning that Holt lacks: v1 Endpoints is deprecated'
 - manual: the further errors can differ
   match:
   - '^further error that Holt '
@@ -52,7 +52,7 @@
   - '^(only Holt accepts|object): spec.volumes.(azure|aws|cephfs|cinder|fc|flex|flocker|persistentDisk|git|gluster|iscsi|photon|portworx|quobyte|rbd|scale|storageos|vsphere)'
   - '^(only Holt accepts|path): .*(windows|\| \w+ Pod windows:)'
   - '^(path|only Holt refuses): .*\| update Pod disks: spec.volumes.[2-7]'
-  - '^only Holt accepts: status\S*(\.user\.|[rR]esourceClaimStatus|allocatedResourcesStatus|declaredFeatures)'
+  - '^only Holt accepts: status\S*(\.user\.|declaredFeatures)'
   - '^object: status\S*allocatedResources \| status Pod'
 - manual: "`fileKeyRef.optional` stays unset"
   match:

@@ -32,7 +32,7 @@ func csiDriver() *Kind {
 		RequiresResourceVersion: true,
 		New:                     func() fsm.Value { return &storagev1.CSIDriver{} },
 		NewList:                 func() runtime.Object { return &storagev1.CSIDriverList{} },
-		Warnings:                storedOnly(warnings.NoCSI),
+		Warnings:                warn(warnings.CSIDriver),
 		Default:                 defaultCSIDriver,
 		Prepare:                 prepareCSIDriver,
 		Validate:                validateCSIDriver,

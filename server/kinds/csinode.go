@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 // maxNodeID is how long the name may be that a driver has for a node.
@@ -25,7 +24,6 @@ func csiNode() *Kind {
 		RequiresResourceVersion: true,
 		New:                     func() fsm.Value { return &storagev1.CSINode{} },
 		NewList:                 func() runtime.Object { return &storagev1.CSINodeList{} },
-		Warnings:                storedOnly(warnings.NoCSI),
 		// The status belongs to a feature that Kubernetes has off: it is neither kept nor a subresource.
 		Prepare: func(obj, _ fsm.Value) { obj.(*storagev1.CSINode).Status = storagev1.CSINodeStatus{} },
 		Validate: func(obj fsm.Value) field.ErrorList {

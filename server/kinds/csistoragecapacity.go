@@ -23,7 +23,7 @@ func csiStorageCapacity() *Kind {
 		Namespaced:              true,
 		New:                     func() fsm.Value { return &storagev1.CSIStorageCapacity{} },
 		NewList:                 func() runtime.Object { return &storagev1.CSIStorageCapacityList{} },
-		Warnings:                storedOnly(warnings.NoCSI),
+		Warnings:                warn(warnings.CSIStorageCapacity),
 		Validate:                validateStorageCapacity,
 		// What the driver was asked with stays; only its answer changes.
 		ValidateUpdate: func(obj, before fsm.Value) field.ErrorList {

@@ -10,16 +10,14 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/kinds/devices"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 func deviceClass() *Kind {
 	return &Kind{
 		GVK:      resourcev1.SchemeGroupVersion.WithKind("DeviceClass"),
 		Resource: "deviceclasses", Singular: "deviceclass",
-		New:      func() fsm.Value { return &resourcev1.DeviceClass{} },
-		NewList:  func() runtime.Object { return &resourcev1.DeviceClassList{} },
-		Warnings: storedOnly(warnings.NoDevices),
+		New:     func() fsm.Value { return &resourcev1.DeviceClass{} },
+		NewList: func() runtime.Object { return &resourcev1.DeviceClassList{} },
 		Prepare: specified[*resourcev1.DeviceClass]{
 			spec: func(c *resourcev1.DeviceClass) any { return &c.Spec },
 		}.prepare,

@@ -11,7 +11,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/kinds/devices"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 func deviceTaintRule() *Kind {
@@ -29,7 +28,6 @@ func deviceTaintRule() *Kind {
 		RequiresResourceVersion: true,
 		New:                     newBody,
 		NewList:                 func() runtime.Object { return &resourcev1.DeviceTaintRuleList{} },
-		Warnings:                storedOnly(warnings.NoDevices),
 		Prepare: func(obj, old fsm.Value) {
 			r, since := obj.(*resourcev1.DeviceTaintRule), obj.GetCreationTimestamp()
 			if old != nil && old.(*resourcev1.DeviceTaintRule).Spec.Taint.TimeAdded != nil {

@@ -14,15 +14,15 @@ func TestWhatHoltIgnoresGetsAWarning(t *testing.T) {
 		{"pods", "", `spec: {securityContext: {seLinuxOptions: {}}, ` + container + `}`, ""},
 		{"podtemplates", "", `template: {spec: {containers: [{name: c, image: i, securityContext: {seLinuxOptions: {type: spc_t}}}]}}`,
 			"template.spec.containers[0].securityContext.seLinuxOptions"},
-		{"pods", "", `spec: {containers: [{name: c, image: i, volumeDevices: [{name: v, devicePath: /d}]}]}`, "no block volumes"},
+		{"pods", "", `spec: {containers: [{name: c, image: i, volumeDevices: [{name: v, devicePath: /d}]}]}`, ""},
 		{"services", `service.beta.kubernetes.io/aws-load-balancer-internal: "true"`, balancer, "no effect on Holt's load balancer"},
 		{"services", `kube-vip.io/loadbalancerIPs: 192.0.2.1`, balancer, "holt.dev/load-balancer-ips"},
 		{"services", `kube-vip.io/loadbalancerIPs: 192.0.2.1`, `spec: {type: LoadBalancer, loadBalancerClass: a.example/b}`, ""},
 		{"services", `service.beta.kubernetes.io/load-balancer-source-ranges: 192.0.2.0/24`, balancer, ""},
 		{"services", `metallb.io/loadBalancerIPs: 192.0.2.1`, balancer, ""},
 		{"services", `service.kubernetes.io/topology-mode: Auto`, balancer, "use spec.trafficDistribution"},
-		{"persistentvolumes", "", `spec: {mountOptions: [noexec], hostPath: {path: /a}}`, "spec.mountOptions: has no effect"},
-		{"volumeattributesclasses.storage.k8s.io", "", `driverName: d, parameters: {a: b}`, "does not call CSI drivers"},
+		{"persistentvolumes", "", `spec: {mountOptions: [noexec], hostPath: {path: /a}}`, "spec.mountOptions: Holt cannot apply"},
+		{"persistentvolumes", "", `spec: {mountOptions: [hard], nfs: {server: s, path: /a}}`, ""},
 	} {
 		k := find(t, tc.resource)
 		got := k.Warnings(create(t, k, `{metadata: {name: x, annotations: {`+tc.annotation+`}}, `+tc.manifest+`}`))

@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
 // podStatus returns the status subresource. A write of the status cannot change the pod's ownerReferences.
@@ -37,18 +38,19 @@ func takePodStatus(p, body *corev1.Pod) field.ErrorList {
 		errs = append(errs, validateRestart(before, body.Status.ContainerStatuses, &p.Spec,
 			path.Child("containerStatuses").Index(i))...)
 	}
-	class, observed := p.Status.QOSClass, p.Status.ObservedGeneration
-	claims, extended := p.Status.ResourceClaimStatuses, p.Status.ExtendedResourceClaimStatus
+	old := p.Status
 	p.Status = body.Status
 	if p.Status.ResourceClaimStatuses == nil { // an old client omits these fields
-		p.Status.ResourceClaimStatuses = claims
+		p.Status.ResourceClaimStatuses = old.ResourceClaimStatuses
 	}
-	setDefault(&p.Status.ExtendedResourceClaimStatus, extended)
-	setDefault(&class, podrules.ComputeQOS(&p.Spec))
-	p.Status.QOSClass = class
+	setDefault(&p.Status.ExtendedResourceClaimStatus, old.ExtendedResourceClaimStatus)
+	p.Status.QOSClass = old.QOSClass
+	setDefault(&p.Status.QOSClass, podrules.ComputeQOS(&p.Spec))
 	setDefault(&p.Status.Phase, corev1.PodPending)
-	setDefault(&p.Status.ObservedGeneration, observed)
+	setDefault(&p.Status.ObservedGeneration, old.ObservedGeneration)
 	syncPodIPs(&p.Status)
+	errs = append(errs, added(podspec.ValidateDeviceStatus(&p.Spec, &p.Status, path),
+		func() field.ErrorList { return podspec.ValidateDeviceStatus(&p.Spec, &old, path) })...)
 	return append(errs, validatePodStatus(&p.Status, path)...)
 }
 

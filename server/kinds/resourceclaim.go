@@ -12,7 +12,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/kinds/devices"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 func resourceClaim() *Kind {
@@ -24,7 +23,6 @@ func resourceClaim() *Kind {
 		Namespaced: true,
 		New:        newBody,
 		NewList:    func() runtime.Object { return &resourcev1.ResourceClaimList{} },
-		Warnings:   storedOnly(warnings.NoDevices),
 		Default:    func(obj fsm.Value) { devices.DefaultClaim(&obj.(*resourcev1.ResourceClaim).Spec) },
 		Prepare: func(obj, old fsm.Value) {
 			c := obj.(*resourcev1.ResourceClaim)

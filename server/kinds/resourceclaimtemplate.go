@@ -12,7 +12,6 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/kinds/devices"
 	"github.com/holt-project/holt/server/kinds/podspec"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 func resourceClaimTemplate() *Kind {
@@ -22,7 +21,6 @@ func resourceClaimTemplate() *Kind {
 		Namespaced: true,
 		New:        func() fsm.Value { return &resourcev1.ResourceClaimTemplate{} },
 		NewList:    func() runtime.Object { return &resourcev1.ResourceClaimTemplateList{} },
-		Warnings:   storedOnly(warnings.NoDevices),
 		Default:    func(obj fsm.Value) { devices.DefaultClaim(&obj.(*resourcev1.ResourceClaimTemplate).Spec.Spec) },
 		Prepare:    func(obj, _ fsm.Value) { devices.DropFromClaim(&obj.(*resourcev1.ResourceClaimTemplate).Spec.Spec) },
 		ValidateCreate: func(obj fsm.Value) field.ErrorList {

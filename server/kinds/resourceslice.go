@@ -25,7 +25,7 @@ func resourceSlice() *Kind {
 		Resource: "resourceslices", Singular: "resourceslice",
 		New:      func() fsm.Value { return &resourcev1.ResourceSlice{} },
 		NewList:  func() runtime.Object { return &resourcev1.ResourceSliceList{} },
-		Warnings: storedOnly(warnings.NoDevices),
+		Warnings: warn(warnings.ResourceSlice),
 		Prepare: func(obj, old fsm.Value) {
 			s := obj.(*resourcev1.ResourceSlice)
 			devices.DropFromSlice(&s.Spec)

@@ -16,7 +16,6 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/server/kinds/podspec"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 // The largest metadata of an attachment, and the longest message of its errors, in bytes.
@@ -35,7 +34,6 @@ func volumeAttachment() *Kind {
 		RequiresResourceVersion: true,
 		New:                     newBody,
 		NewList:                 func() runtime.Object { return &storagev1.VolumeAttachmentList{} },
-		Warnings:                storedOnly(warnings.NoCSI),
 		Prepare: specified[*storagev1.VolumeAttachment]{
 			start: func(a *storagev1.VolumeAttachment) { a.Status = storagev1.VolumeAttachmentStatus{} },
 			keep:  func(a, old *storagev1.VolumeAttachment) { a.Status = old.Status },

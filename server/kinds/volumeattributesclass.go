@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
 func volumeAttributesClass() *Kind {
@@ -21,7 +20,6 @@ func volumeAttributesClass() *Kind {
 		NewList:        func() runtime.Object { return &storagev1.VolumeAttributesClassList{} },
 		Validate:       validateAttributesClassObject,
 		ValidateUpdate: validateAttributesClassUpdate,
-		Warnings:       storedOnly(warnings.NoCSI),
 		Columns: []metav1.TableColumnDefinition{
 			column("DriverName", "string", storagev1.VolumeAttributesClass{}.SwaggerDoc()["driverName"]), ageColumn(),
 		},

@@ -33,7 +33,8 @@ func TestAcceptedManifestsAndTheirWarnings(t *testing.T) {
 		{"pods", pod(`hostAliases: [{ip: "fe00::0", hostnames: [a]}],`, ""), `"fe00::"`},
 		{"pods", pod(`volumes: [{name: v, secret: {secretName: s, items: [{key: k, path: a/b}, {key: k, path: a.b}, {key: k, path: a}]}}],`, ""), `overlapping paths: "a/b" with "a"`},
 		{"pods", pod(`volumes: [{name: v, projected: {sources: [{}]}}],`, ""), "has no sources provided"},
-		{"pods", pod(`volumes: [{name: v, csi: {driver: d}}, {name: w}],`, ""), "spec.volumes[0].csi: Holt cannot mount"},
+		{"pods", pod(`volumes: [{name: v, flexVolume: {driver: d}}, {name: w}],`, ""), "spec.volumes[0].flexVolume: Holt cannot mount"},
+		{"pods", pod(`volumes: [{name: v, csi: {driver: d}}, {name: w, nfs: {server: s, path: /}}], resourceClaims: [{name: c, resourceClaimName: c}],`, ""), ""},
 		{"pods", pod(`schedulerName: My_Scheduler,`, `envFrom: [{secretRef: {name: app-}}], env: [{name: A, valueFrom: {fieldRef: {fieldPath: spec.host}}}]`), ""},
 		{"pods", pod("", `securityContext: {allowPrivilegeEscalation: false, capabilities: {add: [SYS_ADMIN]}}`), ""},
 		{"podtemplates", `template: {spec: {nodeName: a, schedulingGates: [{name: g}], containers: [{name: c, image: " "}]}}`, ""},
@@ -44,7 +45,10 @@ func TestAcceptedManifestsAndTheirWarnings(t *testing.T) {
 		{"secrets", `type: kubernetes.io/tls, data: {tls.crt: "", tls.key: ""}`, "failed to find any PEM data"},
 		{"resourcequotas", `spec: {hard: {cpu: 2, limits.cpu: 1}}`, "ResourceQuota cpu (2) should be less than limits.cpu (1)"},
 		{"persistentvolumeclaims", `spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 100m}}}`, "fractional byte value"},
-		{"deviceclasses.resource.k8s.io", `spec: {}`, "does not allocate devices"},
+		{"csidrivers.storage.k8s.io", `spec: {tokenRequests: [{audience: a}]}`, "possible logging of tokens"},
+		{"csidrivers.storage.k8s.io", `spec: {tokenRequests: [{audience: a}], serviceAccountTokenInSecrets: false}`, ""},
+		{"csistoragecapacities.storage.k8s.io", `storageClassName: c, nodeTopology: {matchLabels: {beta.kubernetes.io/os: linux}}`, "deprecated"},
+		{"resourceslices.resource.k8s.io", `spec: {driver: GPU.example.com, nodeName: a, pool: {name: p, resourceSliceCount: 1}}`, "should be lowercase"},
 	} {
 		k := find(t, tc.resource)
 		obj := create(t, k, `{metadata: {name: x}, `+tc.manifest+`}`)

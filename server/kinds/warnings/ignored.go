@@ -42,9 +42,6 @@ func ignoredInPod(l *List, annotations map[string]string, spec *corev1.PodSpec, 
 	seLinux(ptr.Deref(spec.SecurityContext, corev1.PodSecurityContext{}).SELinuxOptions, root.Child("spec"))
 	podspec.EachContainer(spec, root.Child("spec"), func(c *corev1.Container, at *field.Path) {
 		seLinux(ptr.Deref(c.SecurityContext, corev1.SecurityContext{}).SELinuxOptions, at)
-		if len(c.VolumeDevices) > 0 {
-			l.add("%s: Holt has no block volumes, so the pod does not start", at.Child("volumeDevices"))
-		}
 	})
 }
 
@@ -59,5 +56,6 @@ func ignoredInService(l *List, s *corev1.Service) {
 }
 
 func ignoredInVolume(l *List, v *corev1.PersistentVolume) {
-	l.addIf(len(v.Spec.MountOptions) > 0, "spec.mountOptions: has no effect in Holt; set the options where the node mounts the disk")
+	l.addIf(len(v.Spec.MountOptions) > 0 && v.Spec.HostPath != nil,
+		"spec.mountOptions: Holt cannot apply these to a hostPath volume; set the options where the node mounts the disk")
 }

@@ -24,9 +24,6 @@ func Pod(l *List, p *corev1.Pod) {
 // pod examines a pod or the template at root.
 func pod(l *List, annotations map[string]string, spec *corev1.PodSpec, root *field.Path) {
 	path := root.Child("spec")
-	if len(spec.ResourceClaims) > 0 {
-		l.add("%s: Holt does not allocate devices to pods", path.Child("resourceClaims"))
-	}
 	scheduling(l, spec, path)
 	podAnnotations(l, annotations, spec, root)
 	ignoredInPod(l, annotations, spec, root)

@@ -1,7 +1,10 @@
 package warnings
 
 import (
+	"strings"
+
 	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -44,5 +47,30 @@ func StorageClass(l *List, c *storagev1.StorageClass) {
 		for j, e := range term.MatchLabelExpressions {
 			nodeLabel(l, e.Key, field.NewPath("allowedTopologies").Index(i).Child("matchLabelExpressions").Index(j).Child("key"))
 		}
+	}
+}
+
+// CSIDriver warns that tokens among a volume's attributes may be logged.
+func CSIDriver(l *List, d *storagev1.CSIDriver) {
+	l.addIf(len(d.Spec.TokenRequests) > 0 && d.Spec.ServiceAccountTokenInSecrets == nil, "spec.serviceAccountTokenInSecrets is unset; "+
+		"if supported by this CSI driver, set to true to prevent possible logging of tokens in volume attributes")
+}
+
+// CSIStorageCapacity warns about deprecated node labels.
+func CSIStorageCapacity(l *List, c *storagev1.CSIStorageCapacity) {
+	if c.NodeTopology == nil {
+		return
+	}
+	path := field.NewPath("nodeTopology")
+	for i, e := range c.NodeTopology.MatchExpressions {
+		nodeLabel(l, e.Key, path.Child("matchExpressions").Index(i).Child("key"))
+	}
+	nodeLabels(l, c.NodeTopology.MatchLabels, path.Child("matchLabels"))
+}
+
+// ResourceSlice warns about a driver's name with capital letters.
+func ResourceSlice(l *List, s *resourcev1.ResourceSlice) {
+	if driver := s.Spec.Driver; driver != strings.ToLower(driver) {
+		l.add("spec.driver: driver names should be lowercase; %q contains uppercase characters", driver)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // mountable lists the volume types of pods and of PersistentVolumes that agents can mount.
 var mountable = []string{"emptyDir", "hostPath", "configMap", "secret", "downwardAPI", "projected", "image",
-	"persistentVolumeClaim", "ephemeral", "local"}
+	"persistentVolumeClaim", "ephemeral", "local", "nfs", "csi"}
 
 var deprecatedVolumes = map[string]string{
 	"gitRepo":              "deprecated in v1.11, and disabled by default in v1.33+",
