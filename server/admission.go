@@ -56,6 +56,7 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 			admission.VolumePhaseTime(time.Now),
 			admission.Certificates(authz, time.Now),
 			admission.DeviceAdministration(),
+			admission.ResourceClaimStatus(authz),
 			admission.NewServiceAllocator(cfg.serviceCIDRs(), admission.DefaultNodePorts, store, log).Step,
 		},
 		Validating: []admission.Step{

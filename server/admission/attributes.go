@@ -49,6 +49,8 @@ type Attributes struct {
 	Name        string
 	Subresource string
 	DryRun      bool
+	// Verb is that of the client's request, such as "patch". It is empty for control loops.
+	Verb string
 	// Object is the object to be; nil for a deletion. A step may change it.
 	Object fsm.Value
 	// Old is the object as stored; nil for a creation. Shared: never changed.

@@ -84,7 +84,7 @@ func (ad admitter) runPhase(ctx context.Context, phase string, run admission.Ste
 func (r *request) attributes(op admission.Operation, key fsm.Key, v fsm.View, dry bool) *admission.Attributes {
 	return &admission.Attributes{
 		User: r.user, Operation: op, Kind: r.kind, Namespace: key.Namespace, Name: key.Name,
-		Subresource: r.info.Subresource, DryRun: dry, View: v, Caller: r.caller,
+		Subresource: r.info.Subresource, Verb: r.info.Verb, DryRun: dry, View: v, Caller: r.caller,
 	}
 }
 
