@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/quota"
 )
 
@@ -18,7 +19,7 @@ func BenchmarkCharge(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				quota.Charge(spec, "pods", pod, time.Time{})
+				quota.Charge(fsm.View{}, spec, "pods", pod, time.Time{})
 			}
 		})
 	}

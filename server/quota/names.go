@@ -28,8 +28,9 @@ var aliases = map[string]corev1.ResourceName{
 	"secrets":                corev1.ResourceSecrets,
 }
 
-// ResourceOf returns the kind of objects ("pods", "deployments.apps") that count against an amount of this name.
-func ResourceOf(name corev1.ResourceName) string {
+// resourceOf returns the kind of objects ("pods", "deployments.apps") that count against an amount of this name.
+// ResourceClaims also count against the requests of an extended resource.
+func resourceOf(name corev1.ResourceName) string {
 	if kind, counted := strings.CutPrefix(string(name), countPrefix); counted {
 		return kind
 	}
@@ -42,6 +43,9 @@ func ResourceOf(name corev1.ResourceName) string {
 	if strings.Contains(string(name), classSuffix) {
 		return claimsResource
 	}
+	if strings.HasSuffix(string(name), corev1.ResourceClaimsPerClass) {
+		return ResourceClaims
+	}
 	if _, plain := aliases[string(name)]; plain {
 		return string(name)
 	}
@@ -52,7 +56,7 @@ func ResourceOf(name corev1.ResourceName) string {
 func Limits(spec *corev1.ResourceQuotaSpec, resource string) corev1.ResourceList {
 	out := corev1.ResourceList{}
 	for name, amount := range spec.Hard {
-		if ResourceOf(name) == kinds.PublicName(resource) && resource != eventsResource {
+		if resourceOf(name) == kinds.PublicName(resource) && resource != eventsResource || resource == ResourceClaims && requestsDevices(name) {
 			out[name] = amount
 		}
 	}
@@ -64,7 +68,11 @@ func Resources(spec *corev1.ResourceQuotaSpec) []string {
 	var out []string
 	seen := map[string]bool{}
 	for name := range spec.Hard {
-		if r := ResourceOf(name); !seen[r] && r != eventsResource {
+		if requestsDevices(name) && !seen[ResourceClaims] {
+			seen[ResourceClaims] = true
+			out = append(out, ResourceClaims)
+		}
+		if r := resourceOf(name); !seen[r] && r != eventsResource {
 			seen[r] = true
 			out = append(out, r)
 			if strings.Count(r, ".") > 1 { // only a group with a dot can be custom

@@ -105,7 +105,7 @@ func TestPodsAreCharged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			pod := &corev1.Pod{}
 			c.change(pod)
-			if d := cmp.Diff(c.want, text(quota.Charge(limits(c.names), "pods", pod, now))); d != "" {
+			if d := cmp.Diff(c.want, text(quota.Charge(fsm.View{}, limits(c.names), "pods", pod, now))); d != "" {
 				t.Error(d)
 			}
 		})
@@ -146,7 +146,7 @@ func TestOtherObjectsAreCharged(t *testing.T) {
 		"event":           {"count/events", "events", &corev1.Event{}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if d := cmp.Diff(c.want, text(quota.Charge(limits(c.names), c.kind, c.obj, time.Time{}))); d != "" {
+			if d := cmp.Diff(c.want, text(quota.Charge(fsm.View{}, limits(c.names), c.kind, c.obj, time.Time{}))); d != "" {
 				t.Error(d)
 			}
 		})
@@ -172,11 +172,11 @@ func TestClaimsHaveAttributesClasses(t *testing.T) {
 		{ScopeName: corev1.ResourceQuotaScopeVolumeAttributesClass, Operator: corev1.ScopeSelectorOpIn, Values: []string{"fast"}}}}
 	for class, want := range map[string]bool{"fast": true, "slow": false, "": false} {
 		c := &corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{VolumeAttributesClassName: &class}}
-		if got := len(quota.Charge(spec, "persistentvolumeclaims", c, time.Time{})) > 0; got != want {
+		if got := len(quota.Charge(fsm.View{}, spec, "persistentvolumeclaims", c, time.Time{})) > 0; got != want {
 			t.Errorf("class %q: %v", class, got)
 		}
 		c.Status.ModifyVolumeStatus = &corev1.ModifyVolumeStatus{TargetVolumeAttributesClassName: "fast"}
-		if len(quota.Charge(spec, "persistentvolumeclaims", c, time.Time{})) == 0 {
+		if len(quota.Charge(fsm.View{}, spec, "persistentvolumeclaims", c, time.Time{})) == 0 {
 			t.Errorf("class %q, on its way to fast, is not charged", class)
 		}
 	}

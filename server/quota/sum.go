@@ -15,12 +15,12 @@ import (
 
 // Charge is what obj, an object of the kind, takes now of the amounts that spec limits: of each of them that the kind
 // counts against if the scopes select obj, otherwise nothing. obj may be nil.
-func Charge(spec *corev1.ResourceQuotaSpec, kind string, obj fsm.Value, now time.Time) corev1.ResourceList {
+func Charge(v fsm.View, spec *corev1.ResourceQuotaSpec, kind string, obj fsm.Value, now time.Time) corev1.ResourceList {
 	limits := Limits(spec, kind)
 	if obj == nil || len(limits) == 0 || !Selects(spec, obj) {
 		return nil
 	}
-	charge := usage(kind, obj, limits, now)
+	charge := usage(v, kind, obj, limits, now)
 	maps.DeleteFunc(charge, func(name corev1.ResourceName, _ resource.Quantity) bool {
 		_, limited := limits[name]
 		return !limited

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/fsm"
@@ -13,7 +14,7 @@ import (
 
 // usage returns an object's usage of the limited resources, and perhaps of others. A pod that has ended or expired counts only
 // towards count/pods.
-func usage(kind string, obj fsm.Value, limited corev1.ResourceList, now time.Time) corev1.ResourceList {
+func usage(v fsm.View, kind string, obj fsm.Value, limited corev1.ResourceList, now time.Time) corev1.ResourceList {
 	u := corev1.ResourceList{corev1.ResourceName(countPrefix + kinds.PublicName(kind)): number(1)}
 	if name, plain := aliases[kind]; plain {
 		u[name] = number(1)
@@ -27,6 +28,8 @@ func usage(kind string, obj fsm.Value, limited corev1.ResourceList, now time.Tim
 		useService(u, obj)
 	case *corev1.PersistentVolumeClaim:
 		useClaim(u, obj)
+	case *resourcev1.ResourceClaim:
+		useDevices(v, u, obj)
 	}
 	return u
 }

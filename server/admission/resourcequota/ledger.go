@@ -103,7 +103,7 @@ func (l *Ledger) account(namespace string, term uint64) (*account, error) {
 // refresh updates the quota's usage from events. If events were lost, it counts again.
 func (l *Ledger) refresh(ac *account, q *corev1.ResourceQuota) error {
 	t := ac.usages[q.Name]
-	if t != nil && t.uid == q.UID && equality.Semantic.DeepEqual(t.spec, q.Spec) && t.catchUp(l.now()) == nil {
+	if t != nil && t.uid == q.UID && equality.Semantic.DeepEqual(t.spec, q.Spec) && !t.reclassified() && t.catchUp(l.now()) == nil {
 		return nil
 	}
 	if t != nil {

@@ -121,7 +121,7 @@ func (ac *account) admit(c *reservation) error {
 
 // admit reserves what the reservation adds, if there is room for it.
 func (t *usage) admit(name string, c *reservation) error {
-	charge := quota.Charge(&t.spec, c.key.Resource, c.object, t.at)
+	charge := t.charge(c.key.Resource, c.object, t.at)
 	var negative []string
 	for n, amount := range charge {
 		if amount.Sign() < 0 {
@@ -155,7 +155,7 @@ func (t *usage) admit(name string, c *reservation) error {
 
 // more is what the reservation adds to what its object takes already.
 func (t *usage) more(c *reservation) corev1.ResourceList {
-	return quota.Grown(quota.Charge(&t.spec, c.key.Resource, c.object, t.at), quota.Charge(&t.spec, c.key.Resource, c.old, t.at))
+	return quota.Grown(t.charge(c.key.Resource, c.object, t.at), t.charge(c.key.Resource, c.old, t.at))
 }
 
 // decided reports whether the view shows what became of the reservation: the object is there, or is another than before.

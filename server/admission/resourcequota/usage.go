@@ -14,14 +14,19 @@ import (
 
 // usage holds the amounts that count against one quota. The ledger's lock guards it.
 type usage struct {
-	uid  types.UID
-	spec corev1.ResourceQuotaSpec
+	store Store
+	uid   types.UID
+	spec  corev1.ResourceQuotaSpec
 	// at is when the usage was brought up to date last.
 	at time.Time
 	// watches follow the kinds of objects that count.
 	watches map[string]*fsm.Watch
 	// used is the usage of the stored objects that the watches have delivered, without expired objects.
 	used corev1.ResourceList
+	// classes follows the DeviceClasses if ResourceClaims count, and is nil otherwise.
+	classes *fsm.Watch
+	// claims has the share of each ResourceClaim in used. It depends on other objects, so it cannot be computed again.
+	claims map[fsm.Key]corev1.ResourceList
 	// ending are the pods that are being deleted: they expire by the clock, and no event tells.
 	ending map[fsm.Key]*ending
 	// pending are the reservations that are not in used yet; reserved is their sum.
@@ -39,7 +44,8 @@ type ending struct {
 // open counts the objects that the quota limits, and returns the view in which it counted them.
 func open(store Store, q *corev1.ResourceQuota, now time.Time) (*usage, fsm.View, error) {
 	v := store.View()
-	t := &usage{uid: q.UID, spec: *q.Spec.DeepCopy(), watches: map[string]*fsm.Watch{}, ending: map[fsm.Key]*ending{},
+	t := &usage{store: store, claims: map[fsm.Key]corev1.ResourceList{},
+		uid: q.UID, spec: *q.Spec.DeepCopy(), watches: map[string]*fsm.Watch{}, ending: map[fsm.Key]*ending{},
 		used: corev1.ResourceList{}, reserved: corev1.ResourceList{}, pending: map[fsm.Key]map[*reservation]bool{}}
 	for name, hard := range q.Spec.Hard {
 		t.used[name] = resource.Quantity{Format: hard.Format}
@@ -54,8 +60,28 @@ func open(store Store, q *corev1.ResourceQuota, now time.Time) (*usage, fsm.View
 			t.add(o)
 		}
 	}
+	if t.watches[quota.ResourceClaims] != nil {
+		var err error
+		if t.classes, err = store.Watch(quota.DeviceClasses, "", v.Revision()); err != nil {
+			return nil, v, fmt.Errorf("follow the device classes for quota %s: %w", q.Name, err)
+		}
+	}
 	t.expire(now)
 	return t, v, nil
+}
+
+// reclassified reports whether a DeviceClass may have changed since the last call. The usage must then be made anew.
+func (t *usage) reclassified() bool {
+	if t.classes == nil {
+		return false
+	}
+	events, err := t.classes.Poll()
+	return err != nil || len(events) > 0
+}
+
+// charge returns what an object of the kind counts at a time.
+func (t *usage) charge(kind string, obj fsm.Value, at time.Time) corev1.ResourceList {
+	return quota.Charge(t.store.View(), &t.spec, kind, obj, at)
 }
 
 // catchUp takes the events that have come since. After an error the usage must be made anew.
@@ -83,18 +109,26 @@ func (t *usage) catchUp(now time.Time) error {
 
 // add counts a stored object.
 func (t *usage) add(o *fsm.Object) {
-	charge := quota.Charge(&t.spec, o.Resource, o.Value, time.Time{})
+	charge := t.charge(o.Resource, o.Value, time.Time{})
 	quota.Add(t.used, charge)
+	if o.Resource == quota.ResourceClaims {
+		t.claims[o.Key] = charge
+	}
 	if at, expires := quota.Expires(o.Value); expires {
 		share := charge.DeepCopy()
-		quota.Sub(share, quota.Charge(&t.spec, o.Resource, o.Value, at.Add(1)))
+		quota.Sub(share, t.charge(o.Resource, o.Value, at.Add(1)))
 		t.ending[o.Key] = &ending{at: at, share: share}
 	}
 }
 
 // remove undoes add.
 func (t *usage) remove(o *fsm.Object) {
-	quota.Sub(t.used, quota.Charge(&t.spec, o.Resource, o.Value, time.Time{}))
+	if charge, ok := t.claims[o.Key]; ok {
+		quota.Sub(t.used, charge)
+		delete(t.claims, o.Key)
+		return
+	}
+	quota.Sub(t.used, t.charge(o.Resource, o.Value, time.Time{}))
 	if e := t.ending[o.Key]; e != nil {
 		if e.expired {
 			quota.Add(t.used, e.share)

@@ -20,6 +20,7 @@ func New(namespaced []string) controllers.Controller {
 		watches[kind] = counting
 	}
 	watches[resource] = func(v fsm.View, o *fsm.Object) []fsm.Key { return append(counting(v, o), o.Key) }
+	watches[quota.DeviceClasses] = func(v fsm.View, _ *fsm.Object) []fsm.Key { return limiting(v, "", quota.ResourceClaims) }
 	return controllers.Controller{Name: "resourcequota-controller", Watches: watches, Plan: plan}
 }
 
@@ -28,9 +29,13 @@ func counting(v fsm.View, o *fsm.Object) []fsm.Key {
 	if o.Namespace == "" { // a custom object of the cluster
 		return nil
 	}
-	var keys []fsm.Key
-	for q := range v.List(resource, o.Namespace) {
-		if len(quota.Limits(&q.Value.(*corev1.ResourceQuota).Spec, o.Resource)) > 0 {
+	return limiting(v, o.Namespace, o.Resource)
+}
+
+// limiting returns the quotas that limit a kind: those of all namespaces if namespace is empty.
+func limiting(v fsm.View, namespace, kind string) (keys []fsm.Key) {
+	for q := range v.List(resource, namespace) {
+		if len(quota.Limits(&q.Value.(*corev1.ResourceQuota).Spec, kind)) > 0 {
 			keys = append(keys, q.Key)
 		}
 	}
@@ -47,7 +52,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	want := corev1.ResourceQuotaStatus{Hard: q.Spec.Hard.DeepCopy(), Used: quota.Zero(q.Spec.Hard)}
 	for _, kind := range quota.Resources(&q.Spec) {
 		for o := range v.List(kind, q.Namespace) {
-			quota.Add(want.Used, quota.Charge(&q.Spec, kind, o.Value, now))
+			quota.Add(want.Used, quota.Charge(v, &q.Spec, kind, o.Value, now))
 			if at, expires := quota.Expires(o.Value); expires && !now.After(at) {
 				p.At(at.Add(time.Nanosecond))
 			}
