@@ -191,7 +191,8 @@ func TestWhatBecomesOfAVolumeWhoseClaimIsGone(t *testing.T) {
 		told   string
 	}{
 		{corev1.PersistentVolumeReclaimRetain, corev1.VolumeReleased, ""},
-		{corev1.PersistentVolumeReclaimRecycle, corev1.VolumeFailed, "v VolumeFailedRecycle: No recycler plugin found for the volume!"},
+		{corev1.PersistentVolumeReclaimRecycle, corev1.VolumeFailed, "v VolumeFailedRecycle: Holt does not recycle volumes. " +
+			"Remove the volume's files and its spec.claimRef to use it again, and set its reclaim policy to Retain"},
 		{corev1.PersistentVolumeReclaimDelete, corev1.VolumeFailed, "v VolumeFailedDelete: error getting deleter volume plugin"},
 	} {
 		t.Run(string(test.policy), func(t *testing.T) {

@@ -8,9 +8,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 )
+
+// preResizeCapacity of a volume is the size of its file system, which a node has not expanded yet. The resizer writes it.
+const preResizeCapacity = "volume.alpha.kubernetes.io/pre-resize-capacity"
 
 // claim plans for a claim: one that was bound once is kept, or lost; others seek a volume.
 func (b *binder) claim(c *corev1.PersistentVolumeClaim) {
@@ -150,6 +154,7 @@ func (b *binder) phase(c *corev1.PersistentVolumeClaim, phase corev1.PersistentV
 	}
 	next := c.DeepCopy()
 	next.Status.Phase, next.Status.AccessModes, next.Status.Capacity = phase, nil, nil
+	next.Status.CurrentVolumeAttributesClassName = nil
 	b.plan.UpdateStatus(volumeutil.Claims, next)
 	return true
 }
@@ -194,6 +199,9 @@ func (b *binder) settle(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeC
 	next.Status.Phase, next.Status.AccessModes = corev1.ClaimBound, slices.Clone(pv.Spec.AccessModes)
 	if c.Status.Phase != corev1.ClaimBound {
 		next.Status.Capacity = pv.Spec.Capacity.DeepCopy()
+		if size, err := resource.ParseQuantity(pv.Annotations[preResizeCapacity]); err == nil {
+			next.Status.Capacity = corev1.ResourceList{corev1.ResourceStorage: size}
+		}
 		if class := pv.Spec.VolumeAttributesClassName; class != nil && *class != "" {
 			next.Status.CurrentVolumeAttributesClassName = class
 		}

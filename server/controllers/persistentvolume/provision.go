@@ -167,6 +167,8 @@ func (p provisioner) resize(pv *corev1.PersistentVolume, c *corev1.PersistentVol
 		return
 	}
 	switch {
+	case pv.Spec.CSI != nil:
+		p.events.tellClaim(c, corev1.EventTypeNormal, "ExternalExpanding", "waiting for an external controller to expand this PVC")
 	case localvolume.NodeOf(pv) == "":
 		p.events.tellClaim(c, corev1.EventTypeWarning, "ExternalExpanding", "waiting for an external controller to expand this PVC")
 	case pv.Spec.Capacity.Storage().Cmp(want) < 0:

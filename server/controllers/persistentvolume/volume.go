@@ -68,7 +68,8 @@ func (b *binder) release(pv *corev1.PersistentVolume) {
 	switch pv.Spec.PersistentVolumeReclaimPolicy {
 	case corev1.PersistentVolumeReclaimRetain:
 	case corev1.PersistentVolumeReclaimRecycle:
-		b.fail(pv, "VolumeFailedRecycle", "No recycler plugin found for the volume!")
+		b.fail(pv, "VolumeFailedRecycle", "Holt does not recycle volumes. Remove the volume's files and its spec.claimRef "+
+			"to use it again, and set its reclaim policy to Retain")
 	case corev1.PersistentVolumeReclaimDelete:
 		b.remove(pv)
 	default:
@@ -76,14 +77,14 @@ func (b *binder) release(pv *corev1.PersistentVolume) {
 	}
 }
 
-// remove deletes a volume that was made here; its node does the rest. Others are left to who made them.
+// remove deletes a volume that was made here; its node does the rest. Other volumes are left to their provisioner or CSI driver.
 func (b *binder) remove(pv *corev1.PersistentVolume) {
 	switch by := pv.Annotations[localvolume.ProvisionedBy]; {
 	case by == localvolume.Provisioner:
 		if pv.DeletionTimestamp == nil {
 			b.plan.Delete(volumeutil.Volumes, pv)
 		}
-	case by == "" || strings.HasPrefix(by, "kubernetes.io/"):
+	case by == "" && pv.Spec.CSI == nil, strings.HasPrefix(by, "kubernetes.io/"):
 		b.fail(pv, "VolumeFailedDelete", fmt.Sprintf("error getting deleter volume plugin for volume %q: no deletable volume plugin matched", pv.Name))
 	}
 }

@@ -16,17 +16,6 @@ const (
 	volumes = "persistentvolumes"
 )
 
-// NewClaims returns the controller of claims.
-func NewClaims() controllers.Controller {
-	return controllers.Controller{
-		Name:    "pvc-protection-controller",
-		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{claims: controllers.Self, "pods": named},
-		Plan: func(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
-			return release(v, key, admission.ClaimProtection, func(fsm.Value) bool { return inUse(v, key) })
-		},
-	}
-}
-
 // NewVolumes returns the controller of volumes.
 func NewVolumes() controllers.Controller {
 	return controllers.Controller{
@@ -51,32 +40,4 @@ func release(v fsm.View, key fsm.Key, finalizer string, used func(fsm.Value) boo
 	next.SetFinalizers(slices.DeleteFunc(next.GetFinalizers(), func(f string) bool { return f == finalizer }))
 	p.Update(key.Resource, next)
 	return p
-}
-
-// named returns the claims that a pod names, in its own volumes or by those that are made for it.
-func named(_ fsm.View, o *fsm.Object) []fsm.Key {
-	pod, ok := o.Value.(*corev1.Pod)
-	if !ok {
-		return nil
-	}
-	var keys []fsm.Key
-	for _, volume := range pod.Spec.Volumes {
-		switch {
-		case volume.PersistentVolumeClaim != nil:
-			keys = append(keys, fsm.Key{Resource: claims, Namespace: o.Namespace, Name: volume.PersistentVolumeClaim.ClaimName})
-		case volume.Ephemeral != nil:
-			keys = append(keys, fsm.Key{Resource: claims, Namespace: o.Namespace, Name: pod.Name + "-" + volume.Name})
-		}
-	}
-	return keys
-}
-
-// inUse reports whether a pod that has a node names the claim. No node starts a pod with a claim that is to go.
-func inUse(v fsm.View, claim fsm.Key) bool {
-	for o := range v.List("pods", claim.Namespace) {
-		if pod, ok := o.Value.(*corev1.Pod); ok && pod.Spec.NodeName != "" && slices.Contains(named(v, o), claim) {
-			return true
-		}
-	}
-	return false
 }

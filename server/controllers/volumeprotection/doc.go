@@ -2,7 +2,7 @@
 // are no longer in use.
 //
 // A claim is in use while a bound pod names it. A volume is in use while it has a claim. A class is in use while a claim
-// or volume names it.
+// or volume names it. A bound claim also gets the condition Unused.
 //
 // The controllers hold no state.
 package volumeprotection
