@@ -29,6 +29,7 @@ type endpoint struct {
 
 	connected bool                      // guarded by Manager.mu
 	health    map[deviceID]deviceHealth // guarded by Manager.mu
+	expiry    *time.Timer               // of the next report in health; guarded by Manager.mu
 }
 
 // firstOf returns the first of the wanted services that a driver offers, or nothing.

@@ -42,11 +42,8 @@ func (m *Manager) healthOf(driver string, id deviceID) deviceHealth {
 // watchHealth follows an endpoint's reports until ctx ends. They count only while their stream lasts.
 func (m *Manager) watchHealth(ctx context.Context, e *endpoint, service string) {
 	defer e.client.Close()
-	var expiry *time.Timer
-	expiry = time.AfterFunc(healthTimeout, func() { m.updateHealth(e, nil, expiry) })
-	defer expiry.Stop()
 	for ok := true; ok; ok = sleep.For(ctx, healthRetry) {
-		err := grpc.Stream(ctx, e.client, "/"+service+"/NodeWatchResources", grpc.Empty{}, func(list *healthList) { m.updateHealth(e, list.Devices, expiry) })
+		err := grpc.Stream(ctx, e.client, "/"+service+"/NodeWatchResources", grpc.Empty{}, func(list *healthList) { m.updateHealth(e, list.Devices) })
 		m.mu.Lock()
 		reported := len(e.health) > 0
 		e.health = nil
@@ -62,7 +59,7 @@ func (m *Manager) watchHealth(ctx context.Context, e *endpoint, service string) 
 }
 
 // updateHealth adds reports, drops those that have expired, and sets the timer to the next expiry.
-func (m *Manager) updateHealth(e *endpoint, reports []healthReport, expiry *time.Timer) {
+func (m *Manager) updateHealth(e *endpoint, reports []healthReport) {
 	m.mu.Lock()
 	now, changed := time.Now(), false
 	if e.health == nil {
@@ -83,8 +80,11 @@ func (m *Manager) updateHealth(e *endpoint, reports []healthReport, expiry *time
 			next = health.until
 		}
 	}
+	if e.expiry != nil {
+		e.expiry.Stop()
+	}
 	if !next.IsZero() {
-		expiry.Reset(next.Sub(now))
+		e.expiry = time.AfterFunc(next.Sub(now), func() { m.updateHealth(e, nil) })
 	}
 	m.mu.Unlock()
 	if changed {

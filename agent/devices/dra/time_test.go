@@ -125,8 +125,6 @@ func TestHealthExpires(t *testing.T) {
 		var changes atomic.Int64
 		m := run(t, &sliceAPI{}, func() { changes.Add(1) })
 		e, brief, usual := m.connect("driver"), deviceID{"pool", "brief"}, deviceID{"pool", "usual"}
-		var expiry *time.Timer
-		expiry = time.AfterFunc(time.Hour, func() { m.updateHealth(e, nil, expiry) })
 		want := func(id deviceID, status corev1.ResourceHealthStatus, told int64) deviceHealth {
 			t.Helper()
 			synctest.Wait()
@@ -139,8 +137,8 @@ func TestHealthExpires(t *testing.T) {
 			return got
 		}
 		reports := []healthReport{{Device: brief, Health: healthy, TimeoutSeconds: 5}, {Device: usual, Health: unhealthy, Message: strings.Repeat("ä", 1000)}}
-		m.updateHealth(e, reports, expiry)
-		m.updateHealth(e, reports, expiry)
+		m.updateHealth(e, reports)
+		m.updateHealth(e, reports)
 		if message := want(usual, "Unhealthy", 1).message; len(message) > 1024 || !utf8.ValidString(message) || !strings.HasSuffix(message, "ä...") {
 			t.Errorf("the message has %d bytes: %q", len(message), message)
 		}
