@@ -17,7 +17,8 @@
 //  3. Register the Node, which gives the pod subnet. A node that was registered before goes on after 3 s without a server.
 //  4. Make the enforcer of NetworkPolicies, and start the caches. No later step waits for them.
 //  5. Open the image store, set up the network, and start the proxy. Inherited TCP connections go on from here.
-//  6. Read the static pods. Make the pod manager with its fence and the node's health, then the sites and the kubelet port.
+//  6. Read the static pods, and the devices that pods have. Make the pod manager with its fence and the node's health, then
+//     the sites and the kubelet port.
 //  7. Start all loops. Static pods run at once, and the API's pods when all pods and Services are listed. The proxy lets
 //     waiting clients in when it knows all routes. Config.Ready is called when the Nodes are listed. In the trial of
 //     an upgrade it also waits for the process of sites.
