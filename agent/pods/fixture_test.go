@@ -47,6 +47,18 @@ func TestMain(m *testing.M) {
 // insideProgram returns the path of the program that runs in containers.
 func insideProgram(t *testing.T) string { return testkit.Program(t, "./testdata/inside") }
 
+func insideImage(t *testing.T, name string) ociarchive.Spec {
+	return ociarchive.Spec{
+		Name: name,
+		Layers: []ociarchive.Layer{{
+			"/inside":     {Source: insideProgram(t), Mode: 0o755},
+			"/etc/passwd": {Data: []byte("root:x:0:0::/:/\nnobody:x:65534:65534::/:/\n")},
+			"/tmp/keep":   {Data: []byte("")},
+		}},
+		Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}, Env: []string{"FROM_IMAGE=yes"}},
+	}
+}
+
 func importImage(t *testing.T, store *image.Store, spec ociarchive.Spec) {
 	t.Helper()
 	spec.Uncompressed = true
@@ -71,6 +83,7 @@ type node struct {
 	admit   func(*corev1.Pod) (reason, message string)
 	nodes   pods.NodeSource
 	permits pods.Permits
+	storage *storage // nil without a CSI driver
 	gpus    gpus
 	stop    func() // ends the agent, not the pods
 }
@@ -83,15 +96,7 @@ func newNode(t *testing.T, change ...func(*pods.Config)) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	importImage(t, store, ociarchive.Spec{
-		Name: testImage,
-		Layers: []ociarchive.Layer{{
-			"/inside":     {Source: insideProgram(t), Mode: 0o755},
-			"/etc/passwd": {Data: []byte("root:x:0:0::/:/\nnobody:x:65534:65534::/:/\n")},
-			"/tmp/keep":   {Data: []byte("")},
-		}},
-		Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}, Env: []string{"FROM_IMAGE=yes"}},
-	})
+	importImage(t, store, insideImage(t, testImage))
 	n := &node{T: t, store: store, api: newAPI(), links: &links{}, cfg: pods.Config{
 		NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: filepath.Join(dir, "run"), DataDir: filepath.Join(dir, "data"),
 		Paths: nodepaths.Paths{}.OrBelow(filepath.Join(dir, "data")), CgroupRoot: fmt.Sprintf("/holt-pods-test-%d-%d", os.Getpid(), serial.Add(1)),
@@ -115,7 +120,8 @@ func (n *node) start() {
 		level = slog.LevelInfo
 	}
 	log := slog.New(slog.NewTextHandler(n.Output(), &slog.HandlerOptions{Level: level}))
-	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
+	drivers, stopDrivers := n.storage.open(n.cfg.Paths, log)
+	n.Manager = pods.New(n.cfg, pods.Parts{CSI: drivers, Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
 		Permits: n.permits, Devices: &n.gpus, DeviceHolders: n.gpus.list(),
 		RuntimeHandler: func(_ context.Context, class string) (string, error) { return class, nil }}, log)
 	n.api.changed(n.Manager.Sync)
@@ -124,6 +130,7 @@ func (n *node) start() {
 	manager := n.Manager
 	go func() { ended <- manager.Run(ctx) }()
 	n.stop = sync.OnceFunc(func() {
+		defer stopDrivers()
 		cancel()
 		if err := <-ended; err != nil {
 			n.Error(err)
@@ -139,7 +146,7 @@ func (n *node) cleanUp() {
 	if err := n.store.Close(); err != nil {
 		n.Error(err)
 	}
-	for _, dir := range []string{n.cfg.RunDir + "/pods", n.cfg.DataDir + "/pods", n.cfg.Paths.PodLogs(), n.cfg.Paths.ContainerLogs()} {
+	for _, dir := range []string{n.cfg.RunDir + "/pods", n.cfg.DataDir + "/pods", n.cfg.Paths.Pods(), n.cfg.Paths.PodLogs(), n.cfg.Paths.ContainerLogs()} {
 		if entries, _ := os.ReadDir(dir); len(entries) > 0 {
 			n.Errorf("left in %s: %v", dir, entries)
 		}

@@ -18,6 +18,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/nodepaths"
+	"github.com/holt-project/holt/agent/plugins"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -29,6 +31,9 @@ const agentFile = "HOLT_TEST_AGENT"
 type killed struct {
 	Run, Data, Images, Group, Shim string
 	Pod                            *corev1.Pod
+	// Volume is the pod's claim "data", of the driver Plugin. It may be nil.
+	Volume *corev1.PersistentVolume
+	Plugin plugins.Plugin
 }
 
 // agentToKill runs one pod until a failpoint ends the process; it gives up after a while.
@@ -50,9 +55,13 @@ func agentToKill(file string) int {
 	defer cancel()
 	api := newAPI()
 	api.create(k.Pod)
+	api.give("data", k.Volume)
+	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
+	drivers, stopDrivers := newStorage(k.Plugin, k.Volume).open(nodepaths.Paths{}.OrBelow(k.Data), log)
+	defer stopDrivers()
 	m := pods.New(pods.Config{NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: k.Run, DataDir: k.Data,
-		CgroupRoot: k.Group, ShimBinary: k.Shim}, pods.Parts{Cluster: api, Sources: api, Images: store, Users: store, Links: &links{}},
-		slog.New(slog.NewTextHandler(os.Stderr, nil)))
+		CgroupRoot: k.Group, ShimBinary: k.Shim}, pods.Parts{Cluster: api, Sources: api, Images: store, Users: store, Links: &links{}, CSI: drivers},
+		log)
 	api.changed(m.Sync)
 	err = m.Run(ctx)
 	fmt.Fprintln(os.Stderr, "the agent was not killed:", err)
@@ -66,8 +75,12 @@ func (n *node) killAgentAt(point failpoint.Point, pod *corev1.Pod) {
 		n.Fatal(err)
 	}
 	images := filepath.Join(filepath.Dir(n.cfg.DataDir), "images")
-	data, err := json.Marshal(killed{Run: n.cfg.RunDir, Data: n.cfg.DataDir, Images: images,
-		Group: n.cfg.CgroupRoot, Shim: n.cfg.ShimBinary, Pod: pod})
+	k := killed{Run: n.cfg.RunDir, Data: n.cfg.DataDir, Images: images,
+		Group: n.cfg.CgroupRoot, Shim: n.cfg.ShimBinary, Pod: pod}
+	if n.storage != nil {
+		k.Volume, k.Plugin = n.storage.volume, n.storage.plugin
+	}
+	data, err := json.Marshal(k)
 	file := filepath.Join(n.TempDir(), "agent.json")
 	if err == nil {
 		err = os.WriteFile(file, data, 0o600)

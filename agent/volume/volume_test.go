@@ -153,7 +153,7 @@ func (f *fixture) make() volume.Made {
 
 func (f *fixture) fails(want string) {
 	f.Helper()
-	if _, err := f.set.Make(f.Context(), f.pod, field); err == nil || !strings.Contains(err.Error(), want) {
+	if _, err := f.try(); err == nil || !strings.Contains(err.Error(), want) {
 		f.Errorf("%v, want %s", err, want)
 	}
 }
