@@ -54,6 +54,7 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 		Completing: []admission.Step{
 			admission.CompletePod(),
 			admission.VolumePhaseTime(time.Now),
+			admission.DeviceTaintTime(time.Now),
 			admission.Certificates(authz, time.Now),
 			admission.DeviceAdministration(),
 			admission.ResourceClaimStatus(authz),

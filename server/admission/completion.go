@@ -5,6 +5,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/podrules"
@@ -38,6 +39,18 @@ func VolumePhaseTime(now func() time.Time) Step {
 		}
 		if since := volume.Status.LastPhaseTransitionTime; since == nil || since.Equal(old.Status.LastPhaseTransitionTime) {
 			volume.Status.LastPhaseTransitionTime = new(metav1.NewTime(now().Truncate(time.Second)))
+		}
+		return nil
+	}
+}
+
+// DeviceTaintTime returns the step that records when a DeviceTaintRule has got another effect. Tolerations count from then.
+func DeviceTaintTime(now func() time.Time) Step {
+	return func(_ context.Context, a *Attributes) error {
+		rule, ok := a.Object.(*resourcev1.DeviceTaintRule)
+		old, updated := a.Old.(*resourcev1.DeviceTaintRule)
+		if ok && updated && rule.Spec.Taint.Effect != old.Spec.Taint.Effect && rule.Spec.Taint.TimeAdded.Equal(old.Spec.Taint.TimeAdded) {
+			rule.Spec.Taint.TimeAdded = new(metav1.NewTime(now().Truncate(time.Second)))
 		}
 		return nil
 	}

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourcev1 "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/server/admission"
@@ -65,5 +67,19 @@ func TestANewPhaseOfAVolumeGetsItsTime(t *testing.T) {
 	err := admission.VolumePhaseTime(func() time.Time { return now })(t.Context(), a)
 	if since := volume.Status.LastPhaseTransitionTime; err != nil || since == nil || !since.Time.Equal(now) {
 		t.Error(since, err)
+	}
+}
+
+func TestANewEffectOfADeviceTaintGetsItsTime(t *testing.T) {
+	rule := func(effect resourcev1.DeviceTaintEffect, added int64) *resourcev1.DeviceTaintRule {
+		return &resourcev1.DeviceTaintRule{Spec: resourcev1.DeviceTaintRuleSpec{
+			Taint: resourcev1.DeviceTaint{Effect: effect, TimeAdded: new(metav1.Unix(added, 0))}}}
+	}
+	for want, next := range map[int64]*resourcev1.DeviceTaintRule{1: rule("None", 1), 2: rule("NoExecute", 2), 1000: rule("NoExecute", 1)} {
+		a := &admission.Attributes{Operation: admission.Update, Object: next, Old: rule("None", 1)}
+		err := admission.DeviceTaintTime(func() time.Time { return time.Unix(1000, 0) })(t.Context(), a)
+		if got := next.Spec.Taint.TimeAdded.Unix(); err != nil || got != want {
+			t.Errorf("got %d, want %d: %v", got, want, err)
+		}
 	}
 }
