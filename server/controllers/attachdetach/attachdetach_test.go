@@ -157,6 +157,20 @@ func TestAMountedVolumeWaitsSixMinutesForALostNode(t *testing.T) {
 	}
 }
 
+func TestANodeThatIsRegisteredAgainGetsTimeToListItsVolumes(t *testing.T) {
+	w := newWorld(t, corev1.ReadWriteOnce)
+	w.mounted(podWith("a", "n1", "data"))
+	w.after(time.Hour)
+	again := ct.Node("n1", 10, w.Now)
+	again.CreationTimestamp = metav1.NewTime(w.Now)
+	w.Put(again)
+	w.remove("a")
+	w.want("n1")
+	w.Now = w.Now.Add(time.Minute)
+	w.Settle(nil, w.loop)
+	w.want()
+}
+
 func TestTheOutOfServiceTaintFreesTheVolumeOfATerminatingPod(t *testing.T) {
 	w := newWorld(t, corev1.ReadWriteOnce)
 	w.mounted(podWith("a", "n1", "data"))

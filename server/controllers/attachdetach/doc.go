@@ -7,7 +7,8 @@
 // An attachment that no pod needs is first annotated, and deleted by a later plan (internal/contract/attachment). That
 // plan deletes it only in these cases:
 //
-//   - The volume was never attached, or the Node does not list it in status.volumesInUse.
+//   - The volume was never attached, or the Node does not list it in status.volumesInUse. A Node that was deleted
+//     and registered again gets a minute to list it.
 //   - The node is lost, and package nodelifecycle has noted that the volume's pod has passed its fence.
 //   - The Node has the out-of-service taint.
 //   - No pod has needed the volume for 6 minutes, and the Node is not ready or is gone.

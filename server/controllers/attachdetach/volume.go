@@ -17,8 +17,12 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// unmountTimeout is how long a node that is not ready keeps a volume that no pod needs, as in Kubernetes.
-const unmountTimeout = 6 * time.Minute
+const (
+	// unmountTimeout is how long a node that is not ready keeps a volume that no pod needs, as in Kubernetes.
+	unmountTimeout = 6 * time.Minute
+	// reportTimeout is how long an agent gets to list its volumes again, after it has replaced its deleted Node.
+	reportTimeout = time.Minute
+)
 
 // volumePlan is the plan for one volume on all nodes.
 type volumePlan struct {
@@ -102,7 +106,11 @@ func (p *volumePlan) release(a *storagev1.VolumeAttachment, leaving bool) {
 	}
 	node, deadline := nodeNamed(p.view, a.Spec.NodeName), p.unused.of(a, p.now).Add(unmountTimeout)
 	switch {
-	case !a.Status.Attached, node != nil && !slices.Contains(node.Status.VolumesInUse, p.name):
+	case !a.Status.Attached:
+		p.Delete(volumeutil.Attachments, a.DeepCopy())
+	case node != nil && a.CreationTimestamp.Before(&node.CreationTimestamp) && p.now.Before(node.CreationTimestamp.Add(reportTimeout)):
+		p.At(node.CreationTimestamp.Add(reportTimeout))
+	case node != nil && !slices.Contains(node.Status.VolumesInUse, p.name):
 		p.Delete(volumeutil.Attachments, a.DeepCopy())
 	case node != nil && slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService }):
 		p.force(a, "the node is out of service")
