@@ -38,7 +38,8 @@ func event(kind, reason, message string) string {
 func storage(kind, name, rest string) string { return object("storage.k8s.io/v1", kind, name, rest) }
 
 func attachedTo(node, status string) string {
-	name := attachment.Name(&corev1.CSIPersistentVolumeSource{Driver: "disks", VolumeHandle: "h"}, node)
+	source := &corev1.CSIPersistentVolumeSource{Driver: "disks", VolumeHandle: "h"}
+	name := attachment.Name(source, node) + ", annotations: {" + attachment.VolumeAnnotation + ": '" + string(attachment.VolumeName(source)) + "'}"
 	return storage("VolumeAttachment", name, "spec: {attacher: disks, nodeName: "+node+", source: {persistentVolumeName: v}}, status: {"+status+"}")
 }
 
@@ -124,6 +125,9 @@ func TestAPodThatWaitsForAVolume(t *testing.T) {
 		"FailedMapVolume: .* => read the log of the CSI driver": mounting("FailedMapVolume", "rpc error: code = Internal"),
 		"=> install the package nfs-common":                     mounting("FailedMount", "the node has no program mount.nfs"),
 		"=> start the NFS server":                               mounting("FailedMount", "cannot mount nas:/data: the server has not answered"),
+
+		"its deletion waits: FailedUnmount: .* => start the driver": {event("Pod", "FailedUnmount", "the driver is gone"),
+			namespaced("v1", "Pod", "p, deletionTimestamp: '2030-01-01T00:00:00Z'", "spec: {nodeName: a}")},
 
 		"its resize from 1Gi to 2Gi waits for a resizer": resizing(""),
 		"waits for a node to grow the file system":       resizing("{type: FileSystemResizePending, status: 'True'}"),

@@ -110,7 +110,9 @@ func (v visit) deletion(obj fsm.Value) {
 	before := len(v.d.Findings)
 	switch obj := obj.(type) {
 	case *corev1.Pod:
-		v.lostNode(obj)
+		if !v.lostNode(obj) {
+			v.teardown(obj)
+		}
 	case *corev1.PersistentVolumeClaim:
 		v.usersOf(obj)
 	}

@@ -1,5 +1,7 @@
 package diagnosis
 
+import corev1 "k8s.io/api/core/v1"
+
 const (
 	nextRegister = "run the driver's DaemonSet on that node, with its registrar and the node's kubelet folder; " +
 		"if it runs there, read the registrar's log"
@@ -38,4 +40,12 @@ var setupAdvice = map[string][]advice{
 		{"not reserved for the pod", "create the pod again without nodeName: only the scheduler allocates devices"},
 		{"", "start the DRA driver on that node, or read its log; the agent tries again by itself"},
 	},
+}
+
+// teardown explains a deleted pod whose volumes or devices a driver does not release.
+func (v visit) teardown(pod *corev1.Pod) {
+	if e := v.lastEvent(pod, "FailedUnmount", "FailedUnprepareDynamicResources"); e != nil && pod.Spec.NodeName != "" {
+		v.fail(joined("its deletion waits", e.Reason, e.Message),
+			"start the driver on the pod's node, or the NFS server; the agent tries again by itself", podsOn(pod.Spec.NodeName))
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 // slowAttach is how long an attacher may stay silent before that is an error.
@@ -69,12 +70,9 @@ func (v visit) csiVolume(node string) {
 	switch a, allowed := read[*storagev1.VolumeAttachment](next); {
 	case a != nil:
 		next.attachment(a)
-	case allowed:
-		all, _ := list[*storagev1.VolumeAttachment](v, volumeutil.Attachments)
-		if i := slices.IndexFunc(all, func(a *storagev1.VolumeAttachment) bool {
-			return a.Name == attachment.Name(pv.Spec.CSI, a.Spec.NodeName)
-		}); i >= 0 {
-			v.attachedElsewhere(all[i])
+	case allowed && v.may(volumeutil.Attachments, "", ""):
+		for o := range v.View.ByIndex(volumeutil.Attachments, kinds.ByCSIVolume, string(attachment.VolumeName(pv.Spec.CSI))) {
+			v.attachedElsewhere(o.Value.(*storagev1.VolumeAttachment))
 		}
 	}
 }
@@ -84,10 +82,11 @@ func (v visit) unregistered(driver, node string) bool {
 	if !v.may(volumeutil.CSINodes, "", node) || volumeutil.NodeDriver(v.View, node, driver) != nil {
 		return false
 	}
-	v.fail("the CSI driver "+driver+" is not registered on node "+node, nextRegister,
-		"kubectl get pods -A --field-selector spec.nodeName="+node)
+	v.fail("the CSI driver "+driver+" is not registered on node "+node, nextRegister, podsOn(node))
 	return true
 }
+
+func podsOn(node string) string { return "kubectl get pods -A --field-selector spec.nodeName=" + node }
 
 func (v visit) attachment(a *storagev1.VolumeAttachment) {
 	switch {
@@ -116,8 +115,11 @@ func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
 	cause, next := "is still attached to node "+a.Spec.NodeName, v.at(nodes, "", a.Spec.NodeName)
 	switch n, allowed := read[*corev1.Node](next); {
 	case !allowed || n != nil && podrules.NodeReady(n):
-		v.warn(cause, "delete the pod that uses the volume there, or run both pods on one node; a Deployment needs the strategy Recreate",
-			"kubectl get pods -A --field-selector spec.nodeName="+a.Spec.NodeName)
+		if a.Annotations[attachment.DetachingAnnotation] != "" {
+			v.warn(cause+", which has not unmounted it yet", "wait, or read the log of the CSI driver's pod on that node", podsOn(a.Spec.NodeName))
+			return
+		}
+		v.warn(cause, "delete the pod that uses the volume there, or run both pods on one node; a Deployment needs the strategy Recreate", podsOn(a.Spec.NodeName))
 	case n == nil:
 		v.warn(cause+", which does not exist", "wait: the volume is detached 6 minutes after its last pod there is gone", "")
 	default:

@@ -77,6 +77,22 @@ func decide(b *testing.B, nodes, pods int, change func(*corev1.Pod)) {
 	b.ReportMetric(float64(took.Nanoseconds())/float64(pods), "ns/decision")
 }
 
+// BenchmarkDevices places 1,000 pods with a claim each on 1,000 nodes with 8 devices, and includes the writes.
+func BenchmarkDevices(b *testing.B) {
+	for range b.N {
+		b.StopTimer()
+		w := deviceWorld(b)
+		for i := range 1000 {
+			name := fmt.Sprint("n", i)
+			w.node(name)
+			w.Create(gpus(name, 8))
+			w.gpuPod(fmt.Sprint("p", i))
+		}
+		b.StartTimer()
+		w.stepUntil("the last pod", func() bool { return w.on("p999") != "" })
+	}
+}
+
 // BenchmarkVolumes places a pod whose volume is to be made, among many nodes and volumes that others have.
 func BenchmarkVolumes(b *testing.B) {
 	w := newWorld(b)

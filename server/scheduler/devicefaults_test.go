@@ -84,7 +84,7 @@ func TestNoDeviceIsAllocatedTwice(t *testing.T) {
 			"": func(*rapid.T) { w.checkAllocations() },
 		})
 		for range 2 { // devices that a failed write has freed wake the other pods, after a backoff
-			w.Now = w.Now.Add(10 * time.Second)
+			w.Now = w.Now.Add(15 * time.Second)
 			w.Settle(nil, w.loop)
 		}
 		pods := ct.List[*corev1.Pod](w.Cluster)
@@ -93,6 +93,31 @@ func TestNoDeviceIsAllocatedTwice(t *testing.T) {
 			t.Fatalf("%d of %d pods are bound, with %d devices", bound, len(pods), w.checkAllocations())
 		}
 	})
+}
+
+// A pod whose claim a quota refuses tries again and again. It must not keep the devices from a younger pod.
+func TestARefusedClaimHoldsNoDevice(t *testing.T) {
+	w := deviceWorld(t, "a")
+	w.Reject = func(obj fsm.Value) error {
+		if strings.HasPrefix(obj.GetName(), "greedy-") {
+			return errors.New("exceeded quota")
+		}
+		return nil
+	}
+	w.pod("greedy", oneGPU)
+	w.pod("modest", oneGPU)
+	for range 5 { // until both have the longest backoff
+		ct.Edit(w.Cluster, "gpu", func(c *resourcev1.DeviceClass) { c.Labels = map[string]string{"at": fmt.Sprint(w.Now.Unix())} })
+		w.settle()
+	}
+	w.Create(gpus("a", 1))
+	for range 30 {
+		w.loop.Step()
+		w.Now = w.Now.Add(time.Second)
+	}
+	if w.on("modest") != "a" {
+		t.Errorf("the second pod is on %q", w.on("modest"))
+	}
 }
 
 // stepUntil plans until the condition holds. Searches take real time, so it cannot use a virtual clock.

@@ -17,8 +17,9 @@ import (
 const (
 	// bindingTimeout is how long the drivers have to meet the binding conditions of a claim's devices, as in Kubernetes.
 	bindingTimeout = 10 * time.Minute
-	// writeRetry is when a pod is tried again if the write of its claim has caused no event, because it was refused.
-	writeRetry = 10 * time.Second
+	// writeRetry is when a pod is tried again if the write of its claim has caused no event, because it was refused. It is
+	// longer than the scheduler's longest backoff, so another waiting pod gets the devices first.
+	writeRetry = 15 * time.Second
 )
 
 // Reserve drafts the allocations on the node, and the pod's reservations. It returns the zero time if the pod may be bound.
