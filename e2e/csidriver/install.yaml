@@ -34,6 +34,7 @@ spec:
   template:
     metadata: {labels: {app: csi-node}}
     spec:
+      resources: {requests: {cpu: 250m}} # the pods of a test must not starve the driver
       affinity:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -76,6 +77,7 @@ spec:
     metadata: {labels: {app: csi-controller}}
     spec:
       serviceAccountName: controller
+      resources: {requests: {cpu: 500m}}
       volumes:
         - {name: socket, emptyDir: {}}
         - {name: data, hostPath: {path: "{{.Folder}}", type: Directory}}
@@ -93,8 +95,8 @@ spec:
 {{- if .Options.Sidecars}}
         - name: provisioner
           image: holt.local/csi:1
-          command: [/csi-provisioner, --default-fstype=xfs, --enable-capacity, --capacity-ownerref-level=2,
-            --kube-api-capacity-qps=100, --kube-api-capacity-burst=100]
+          command: [/csi-provisioner, --default-fstype=xfs, --enable-capacity, --capacity-ownerref-level=2, --capacity-threads=16,
+            --kube-api-capacity-qps=1000, --kube-api-capacity-burst=1000]
           args: *flags
           env:
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
@@ -22,7 +23,7 @@ type recipe struct {
 }
 
 // pack writes an archive for each of the suite's images that has a recipe, and returns their folder.
-// The large images of the storage tests have another folder, because every agent imports all archives.
+// The tests of storage have another folder, because every agent imports all archives.
 func (o options) pack(ctx context.Context) (string, error) {
 	folder := filepath.Join(o.suite, "images")
 	if o.storage {
@@ -41,7 +42,7 @@ func (o options) pack(ctx context.Context) (string, error) {
 	}
 	for _, name := range names {
 		r, ok := recipes[repository(name)]
-		if !ok || !o.storage && strings.HasPrefix(repository(name), "csi-") {
+		if !ok || !o.needs(repository(name)) {
 			continue
 		}
 		file := filepath.Join(folder, strings.NewReplacer("/", "_", ":", "_").Replace(name)+".tar")
@@ -53,6 +54,14 @@ func (o options) pack(ctx context.Context) (string, error) {
 		return folder, o.driver().Pack(folder)
 	}
 	return folder, nil
+}
+
+// needs leaves out the large images that only the other kind of run uses.
+func (o options) needs(repository string) bool {
+	if o.storage {
+		return !slices.Contains([]string{"etcd", "kitten", "nautilus", "sample-apiserver"}, repository)
+	}
+	return !strings.HasPrefix(repository, "csi-")
 }
 
 // wanted are the names of the images that the suite's tests run.
