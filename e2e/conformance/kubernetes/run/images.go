@@ -70,7 +70,8 @@ func wanted(ctx context.Context, suite string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("asking e2e.test for its images: %w", err)
 	}
-	return strings.Fields(string(out)), nil
+	// The manifest of the sample device plug-in names another tag than the list.
+	return append(strings.Fields(string(out)), "registry.k8s.io/e2e-test-images/sample-device-plugin:1.8.0"), nil
 }
 
 // repository is the last part of an image's name, without the tag. Images of registries that the suite expects to refuse
