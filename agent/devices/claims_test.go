@@ -158,6 +158,18 @@ func TestClaimOfExtendedResources(t *testing.T) {
 	p.wantCalls(t)
 }
 
+// The shim of an older release would refuse the hooks of a CDI spec.
+func TestPodOfAnOlderReleaseGetsNoDevices(t *testing.T) {
+	n, old, prepared := newNode(t), newPod("old", needing("main", gpu, 1)), plainPod("prepared")
+	n.plug(newPlugin(gpu, pluginOptions{PreStart: true}, "a"), "gpu.sock", "1/1")
+	d := n.drive(n.newDriver("one.com", "v1"))
+	n.api.claim("shared", oneDriver, old, prepared)
+	n.prepare(prepared)
+	n.wantCDI(old, 0)
+	n.release(old)
+	d.wantCalls(t, "Prepare shared")
+}
+
 func TestClaimsThatAPodMayNotUse(t *testing.T) {
 	for want, spoil := range map[string]func(claimAPI, *corev1.Pod){
 		"fetch ResourceClaim gpu":  func(api claimAPI, _ *corev1.Pod) { clear(api) },
