@@ -82,7 +82,7 @@ func (m *Manager) BeforeStart(ctx context.Context, pod *corev1.Pod, c *corev1.Co
 			devices.CDI = append(devices.CDI, d.CDI...)
 		}
 	}
-	devices.CDIDirs = []string{m.cfg.Paths.OnMachine("/etc/cdi"), m.cfg.Paths.OnMachine("/var/run/cdi")}
+	devices.Paths = m.cfg.Paths
 	return devices, err
 }
 

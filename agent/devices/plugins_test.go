@@ -161,7 +161,7 @@ func TestPluginWithAllOptions(t *testing.T) {
 	want := oci.Devices{Env: map[string]string{"IDS": "z,a"}, Annotations: map[string]string{"by": gpu},
 		Mounts: []specs.Mount{{Destination: "/driver", Type: "bind", Source: n.paths.Kubelet + "/driver", Options: []string{"rbind", "rprivate", "rw"}}},
 		Nodes:  []oci.DeviceNode{{HostPath: "/dev/zero", Path: "/dev/gpu", Permissions: "rw"}}, CDI: []string{"vendor.com/gpu=z"},
-		CDIDirs: []string{n.paths.OnMachine("/etc/cdi"), n.paths.OnMachine("/run/cdi")}}
+		Paths: n.paths}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

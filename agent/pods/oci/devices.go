@@ -12,6 +12,9 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"tags.cncf.io/container-device-interface/pkg/cdi"
+
+	"github.com/holt-project/holt/agent/nodepaths"
+	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
 // Devices is what device plug-ins and DRA drivers add to one container.
@@ -21,8 +24,9 @@ type Devices struct {
 	Annotations map[string]string
 	Mounts      []specs.Mount
 	Nodes       []DeviceNode
-	// CDI has the qualified names of CDI devices, and CDIDirs the folders of their specs. A later folder wins.
-	CDI, CDIDirs []string
+	// CDI has the qualified names of CDI devices. Paths leads to their specs, and to the files that these name.
+	CDI   []string
+	Paths nodepaths.Paths
 }
 
 // DeviceNode holds the arguments of AddDevice.
@@ -102,22 +106,44 @@ func (d Devices) addTo(spec *specs.Spec) error {
 			names = append(names, name)
 		}
 	}
-	return injectCDI(spec, names, d.CDIDirs)
+	return injectCDI(spec, names, d.Paths)
 }
 
 // injectCDI reads the CDI specs anew, because a driver writes a spec just before the container needs it. A broken spec matters
 // only if a device is missing.
-func injectCDI(spec *specs.Spec, names, dirs []string) error {
+func injectCDI(spec *specs.Spec, names []string, paths nodepaths.Paths) error {
 	if len(names) == 0 {
 		return nil
 	}
+	dirs := []string{paths.OnMachine(cdi.DefaultStaticDir), paths.OnMachine(cdi.DefaultDynamicDir)}
 	cache, err := cdi.NewCache(cdi.WithSpecDirs(dirs...), cdi.WithAutoRefresh(false))
 	if err != nil {
 		return err
 	}
+	own := slices.Clone(spec.Mounts)
 	missing, err := cache.InjectDevices(spec, names...)
 	if len(missing) > 0 {
 		return errors.Join(fmt.Errorf("%w: no valid spec in %s has them", err, strings.Join(dirs, " or ")), cache.Refresh())
 	}
+	redirect(spec, own, paths)
 	return err
+}
+
+// redirect gives real paths to the mounts and hooks of CDI specs. The container's own mounts have them already.
+func redirect(spec *specs.Spec, own []specs.Mount, paths nodepaths.Paths) {
+	for i, m := range spec.Mounts {
+		if !slices.ContainsFunc(own, func(o specs.Mount) bool { return o.Source == m.Source && o.Destination == m.Destination }) {
+			spec.Mounts[i].Source = paths.OnMachine(m.Source)
+		}
+	}
+	if spec.Hooks == nil {
+		return
+	}
+	for _, list := range protocol.HookLists(spec.Hooks) {
+		for i, hook := range *list {
+			if list != &spec.Hooks.StartContainer { // whose program is in the container
+				(*list)[i].Path = paths.OnMachine(hook.Path)
+			}
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -68,15 +69,18 @@ devices:
 - name: "0"
   containerEdits:
     deviceNodes: [{path: /dev/gpu0, hostPath: /dev/zero, permissions: rw}]
-    hooks: [{hookName: createRuntime, path: /usr/bin/reset}]
+    hooks: [{hookName: createRuntime, path: /var/lib/kubelet/reset}]
+    mounts: [{hostPath: /var/lib/kubelet/metadata.json, containerPath: /var/run/gpu/metadata.json}]
 - name: "1"
   containerEdits: {env: [SECOND=yes]}
 `
 
 func TestCDI(t *testing.T) {
-	dir := t.TempDir()
+	paths := nodepaths.Paths{Redirect: true}.OrBelow(t.TempDir())
+	dir := paths.OnMachine("/var/run/cdi")
+	testkit.Must(t, os.MkdirAll(dir, 0o700))
 	inject := func(d oci.Devices) (*specs.Spec, error) {
-		d.CDIDirs = []string{filepath.Join(dir, "missing"), dir}
+		d.Paths = paths
 		return specFor(t, nil, func(c *oci.Container) { c.Devices = d })
 	}
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "broken.json"), []byte("{"), 0o600))
@@ -87,12 +91,15 @@ func TestCDI(t *testing.T) {
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "gpu.yaml"), []byte(gpuSpec), 0o600))
 	spec, err := inject(both)
 	testkit.Must(t, err)
-	want := &specs.Hooks{CreateRuntime: []specs.Hook{{Path: "/usr/bin/reset"}}, CreateContainer: []specs.Hook{{Path: "/usr/bin/vendor-hook"}}}
+	want := &specs.Hooks{CreateRuntime: []specs.Hook{{Path: paths.Kubelet + "/reset"}}, CreateContainer: []specs.Hook{{Path: "/usr/bin/vendor-hook"}}}
 	if diff := cmp.Diff(want, spec.Hooks); diff != "" {
 		t.Error(diff)
 	}
 	if d, rules := spec.Linux.Devices, spec.Linux.Resources.Devices; len(d) != 1 || d[0].Minor != 5 || len(rules) != 2 || rules[1].Access != "rw" {
 		t.Errorf("devices %+v and rules %+v", d, rules)
+	}
+	if m := spec.Mounts[len(spec.Mounts)-1]; m.Source != paths.Kubelet+"/metadata.json" {
+		t.Errorf("the spec's mount: %+v", m)
 	}
 	if !slices.Contains(spec.Process.Env, "SECOND=yes") {
 		t.Errorf("the annotation's device is missing: %q", spec.Process.Env)
