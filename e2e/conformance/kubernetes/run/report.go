@@ -80,6 +80,7 @@ func readReport(file string) (report, error) {
 // result is what came of a test; not ok for one that was not selected, and for the suite's own steps that succeeded.
 func (c junitCase) result() (r result, ok bool) {
 	name, isTest := strings.CutPrefix(c.Name, "[It] ")
+	name, _, _ = strings.Cut(name, " [kubelet: [") // the versions that a test needs, which only the JUnit file appends
 	r = result{name: name, seconds: c.Seconds, outcome: passed}
 	failure := c.Failure
 	if failure == nil {

@@ -66,7 +66,7 @@ const junit = `<?xml version="1.0" encoding="UTF-8"?>
   <testcase name="[It] b fails [Conformance]" status="failed" time="2.5">
    <failure type="failed">[FAILED] want 1&#xA;got 2&#xA;3&#xA;4&#xA;5&#xA;6&#xA;7</failure>
   </testcase>
-  <testcase name="[It] a passes" status="passed" time="1"></testcase>
+  <testcase name="[It] a passes [kubelet: [&gt;=1.35]]" status="passed" time="1"></testcase>
   <testcase name="[It] c is left out" status="skipped" time="0"><skipped message="skipped"></skipped></testcase>
   <testcase name="[It] d skips itself" status="skipped" time="0"><skipped message="skipped - needs a cloud"></skipped></testcase>
   <testcase name="[It] e panics" status="panicked" time="0"><error type="panicked">oh</error></testcase>
