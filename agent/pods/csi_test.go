@@ -178,10 +178,15 @@ func TestAFileSystemThatHangsHoldsOnlyItsPod(t *testing.T) {
 	}
 	n.await("the volumes", func() bool { return len(driver.Calls()) >= 6 })
 	n.runsOtherPods()
-	for _, name := range []string{"subpath", "group", "hostpath", "whole"} {
+	for _, name := range []string{"subpath", "group", "hostpath"} {
 		n.api.delete(name, 1)
 		n.waitGone(name)
 	}
+	n.stop()
+	n.cfg.Timing.Call, n.cfg.Timing.KillWait = 200*time.Millisecond, time.Second // the last pod hangs in its shim
+	n.start()
+	n.api.delete("whole", 1)
+	n.waitGone("whole")
 }
 
 func TestAReadOnlyMountOfADriverStaysReadOnly(t *testing.T) {

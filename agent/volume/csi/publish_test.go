@@ -3,6 +3,7 @@ package csi_test
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -21,6 +22,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/csi/csitest"
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -266,6 +268,21 @@ func TestAttachErrors(t *testing.T) {
 	if _, err = n.Publish(t.Context(), n.use("p", pv)); !errors.Is(err, csi.ErrAttachLimit) || *n.csiNode().Spec.Drivers[0].Allocatable.Count != 1 {
 		t.Errorf("%v, %+v", err, n.csiNode().Spec)
 	}
+	n.unpublish("p")
+	n.awaitClean()
+}
+
+// These are the steps of the manual.
+func TestADriverThatCannotComeBack(t *testing.T) {
+	n := newNode(t)
+	n.publish(n.use("p", n.attached("a")))
+	n.Deregister(t.Context(), n.driver.Plugin)
+	file := n.paths.Pods() + "/p/volumes/kubernetes.io~csi/pv-a/vol_data.json"
+	data, err := os.ReadFile(file)
+	var record struct{ TargetPath, StagingPath string }
+	testkit.Must(t, errors.Join(err, json.Unmarshal(data, &record)))
+	testkit.Must(t, errors.Join(mounts.Detach(t.Context(), record.TargetPath), mounts.Detach(t.Context(), record.StagingPath),
+		os.Remove(file), os.Remove(filepath.Dir(record.StagingPath)+"/vol_data.json")))
 	n.unpublish("p")
 	n.awaitClean()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -133,6 +134,8 @@ func (n *Node) unstage(ctx context.Context, v *nodeVolume) error {
 	r, err := readRecord(dir)
 	if r != nil {
 		err = n.undo(ctx, "NodeUnstageVolume", r, dir, r.Staging, failpoint.Unstaged)
+	} else if err == nil {
+		err = n.forget(dir, filepath.Join(dir, "globalmount"))
 	}
 	if err != nil {
 		return err
