@@ -5,7 +5,7 @@
 //
 //	syncing      admission (admit.go), sandbox (sandbox.go), containers (containers.go)
 //	terminating  preStop hook, signal, grace period, SIGKILL, clean-up (terminate.go)
-//	terminated   last status, deletion of the object, removal of logs and record (terminate.go)
+//	terminated   last status, unmount of CSI volumes, deletion of the object, removal of logs and record (terminate.go)
 //
 // Each step may be repeated. The worker records a thing before it makes the thing, so the agent may die at any point.
 //
@@ -16,7 +16,8 @@
 //	DataDir/pods/UID/c/ID/declared  the volumes that the container's image declares
 //	DataDir/pods/UID/c/volume.NAME  an image that containers mount as a volume
 //	DataDir/pods/UID/etc            hosts, hostname and resolv.conf
-//	DataDir/pods/UID/volumes        the pod's volumes and its /dev/shm
+//	DataDir/pods/UID/volumes        the pod's emptyDirs, subPaths and /dev/shm, and a link to each other volume
+//	Paths.Pods/UID                  the volumes, in the kubelet's layout
 //	RunDir/pods/UID                 the shim's folder
 //	RunDir/pods/UID/deadline.json   the last deadline that the shim has confirmed
 //	RunDir/boot                     the ID of the boot that RunDir belongs to
