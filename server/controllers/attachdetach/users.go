@@ -57,9 +57,3 @@ func (u user) node() string { return u.pod.Spec.NodeName }
 func (u user) leaving() bool {
 	return podutil.Forced(u.pod) || podutil.Stopped(u.pod) && !fence.Fenced(u.pod)
 }
-
-// exclusive reports whether only one node may have the volume.
-func (u user) exclusive() bool {
-	modes := u.volume.Spec.AccessModes
-	return !slices.Contains(modes, corev1.ReadWriteMany) && !slices.Contains(modes, corev1.ReadOnlyMany)
-}

@@ -54,7 +54,7 @@ func (p *volumePlan) reconcile() {
 	for _, u := range staying {
 		switch {
 		case holders[u.node()]:
-		case len(holders) > 0 && u.exclusive():
+		case len(holders) > 0 && volumeutil.SingleNode(u.volume):
 			waiting = append(waiting, u)
 		default:
 			holders[u.node()] = true

@@ -9,12 +9,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/podutil"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/failover"
 )
 
@@ -154,17 +152,6 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 	}
 }
 
-// releaseVolumes notes on the attachments of a pod that has passed its fence that they need not wait for an unmount.
-func releaseVolumes(v fsm.View, p *controllers.Plan, pod *corev1.Pod) {
-	for _, pv := range volumeutil.CSIVolumes(v, pod) {
-		if a := volumeutil.Attachment(v, pv, pod.Spec.NodeName); a != nil && a.Annotations[attachment.DetachingAnnotation] == "" {
-			next := a.DeepCopy()
-			volumeutil.Annotate(next, attachment.DetachingAnnotation, attachment.Fenced)
-			p.Update(volumeutil.Attachments, next)
-		}
-	}
-}
-
 // unfence tells the agent and all later leaders that ending the pod would not help, because nothing could replace it.
 func unfence(p *controllers.Plan, pod *corev1.Pod) {
 	reason := "BoundToNode"
@@ -176,9 +163,13 @@ func unfence(p *controllers.Plan, pod *corev1.Pod) {
 	p.Update("pods", next)
 }
 
-// quick reports whether an eviction leads to a replacement at once. An exclusive pod needs its node for that.
+// quick reports whether an eviction leads to a replacement at once. An exclusive pod needs its node for that, and so does a
+// pod whose replacement waits for the unmount of a volume.
 func quick(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
-	return (!fence.Exclusive(pod) || fence.Fenced(pod) && !fence.Lost(node)) && failover.Movable(v, pod, node)
+	if fence.Lost(node) && (fence.Exclusive(pod) || blocksVolume(v, pod)) {
+		return false
+	}
+	return (!fence.Exclusive(pod) || fence.Fenced(pod)) && failover.Movable(v, pod, node)
 }
 
 // toleratedUntil returns when the pod must leave its node. It reports false if the pod may stay for ever.

@@ -9,9 +9,11 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/server/admission"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -36,6 +38,15 @@ func claiming(spec corev1.PersistentVolumeSpec) trait {
 			Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pv"}})
 		p.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
 			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}
+	}
+}
+
+func attached(mode corev1.PersistentVolumeAccessMode) trait {
+	return func(c *ct.Cluster, p *corev1.Pod) {
+		source := &corev1.CSIPersistentVolumeSource{Driver: "d", VolumeHandle: "h"}
+		claiming(corev1.PersistentVolumeSpec{AccessModes: []corev1.PersistentVolumeAccessMode{mode},
+			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: source}})(c, p)
+		c.Put(&storagev1.VolumeAttachment{ObjectMeta: metav1.ObjectMeta{Name: attachment.Name(source, "n1")}})
 	}
 }
 
@@ -135,6 +146,9 @@ func TestFailover(t *testing.T) {
 		"a replica that fits both nodes":      {[]trait{replica, selecting(corev1.LabelOSStable, "linux"), admitted}, 2, false},
 		"a replica with a local volume":       {[]trait{replica, localVolume, admitted}, 300, false},
 		"a replica with a hostPath volume":    {[]trait{replica, hostPathVolume, admitted}, 300, false},
+		"a replica with a shared disk":        {[]trait{replica, attached(corev1.ReadWriteMany), admitted}, 2, false},
+		"a replica with a disk of its own":    {[]trait{replica, attached(corev1.ReadWriteOnce), admitted}, 300, false},
+		"of a StatefulSet, with a disk":       {[]trait{stateful, attached(corev1.ReadWriteOnce), admitted}, 12, true},
 		"a replica that fits one node":        {[]trait{replica, selecting("disk", "ssd"), admitted}, 300, false},
 		"a replica whose template has a node": {[]trait{replica, namedInTemplate, admitted}, 300, false},
 		"of a Job":                            {[]trait{of("batch/v1", "Job"), admitted}, 300, false},

@@ -1,0 +1,34 @@
+package nodelifecycle
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+)
+
+// releaseVolumes notes on the attachments of a pod that has passed its fence that they need not wait for an unmount.
+func releaseVolumes(v fsm.View, p *controllers.Plan, pod *corev1.Pod) {
+	for _, pv := range volumeutil.CSIVolumes(v, pod) {
+		if a := volumeutil.Attachment(v, pv, pod.Spec.NodeName); a != nil && a.Annotations[attachment.DetachingAnnotation] == "" {
+			next := a.DeepCopy()
+			volumeutil.Annotate(next, attachment.DetachingAnnotation, attachment.Fenced)
+			p.Update(volumeutil.Attachments, next)
+		}
+	}
+}
+
+// blocksVolume reports whether the pod's node has a volume attached that its replacement would need and cannot share.
+func blocksVolume(v fsm.View, pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Spec.Volumes, func(volume corev1.Volume) bool {
+		if volume.PersistentVolumeClaim == nil { // a replacement gets ephemeral volumes of its own
+			return false
+		}
+		pv := volumeutil.CSIVolume(v, pod.Namespace, volume.PersistentVolumeClaim.ClaimName)
+		return pv != nil && volumeutil.SingleNode(pv) && volumeutil.Attachment(v, pv, pod.Spec.NodeName) != nil
+	})
+}
