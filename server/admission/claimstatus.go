@@ -16,9 +16,6 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// nodeOfToken is the key in a user's Extra for the node of a service account token's pod.
-const nodeOfToken = "authentication.kubernetes.io/node-name"
-
 // ResourceClaimStatus returns the step that divides the right to a claim's status. The allocation and the consumers need
 // resourceclaims/binding in the whole cluster. A device's status needs resourceclaims/driver, with the name of its driver.
 func ResourceClaimStatus(authz Authorizer) Step {
@@ -77,7 +74,7 @@ func changedDrivers(next, old *resourcev1.ResourceClaimStatus) []string {
 
 // runsBeside reports whether the user is a service account of a pod on the only node that the allocation allows.
 func runsBeside(user auth.User, allocation *resourcev1.AllocationResult) bool {
-	node := user.Extra[nodeOfToken]
+	node := user.Extra[auth.ExtraNodeName]
 	if allocation == nil || len(node) != 1 || !strings.HasPrefix(user.Name, "system:serviceaccount:") {
 		return false
 	}

@@ -31,6 +31,8 @@ func (u User) Privileged() bool { return u.In(AdminGroup) || u.In(ServersGroup) 
 const (
 	// ServersGroup holds the cluster's servers. Only they may say on whose behalf a forwarded request is made.
 	ServersGroup = pki.ServersGroup
+	// ExtraNodeName is the key in a User's Extra for the node of a service account token.
+	ExtraNodeName = "authentication.kubernetes.io/node-name"
 	// Anonymous is the user of a request that carries no identity.
 	Anonymous = "system:anonymous"
 )

@@ -17,7 +17,6 @@ import (
 const (
 	extraPodName    = "authentication.kubernetes.io/pod-name"
 	extraPodUID     = "authentication.kubernetes.io/pod-uid"
-	extraNodeName   = "authentication.kubernetes.io/node-name"
 	extraNodeUID    = "authentication.kubernetes.io/node-uid"
 	extraCredential = "authentication.kubernetes.io/credential-id"
 
@@ -68,7 +67,7 @@ func boundUser(v fsm.View, c *claims, now time.Time) (auth.User, error) {
 			return auth.User{}, err
 		}
 	}
-	u.Extra[extraNodeName] = []string{s.Node.Name}
+	u.Extra[auth.ExtraNodeName] = []string{s.Node.Name}
 	if s.Node.UID != "" {
 		u.Extra[extraNodeUID] = []string{s.Node.UID}
 	}

@@ -84,15 +84,16 @@ func (e evictor) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, now tim
 	}
 }
 
-func ofPod(v fsm.View, o *fsm.Object) []fsm.Key {
-	if len(podrules.ResourceClaims(o.Value.(*corev1.Pod))) == 0 {
-		return nil
+func ofPod(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+	for _, claim := range claimsOf(v, o.Value.(*corev1.Pod)) {
+		keys = append(append(keys, o.Key), rulesFor(v, claim)...)
 	}
-	return append(allRules(v), o.Key)
+	return keys
 }
 
 func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
-	return append(allRules(v), consumers(o.Value.(*resourcev1.ResourceClaim))...)
+	claim := o.Value.(*resourcev1.ResourceClaim)
+	return append(rulesFor(v, claim), consumers(claim)...)
 }
 
 func ofSlice(_ fsm.View, o *fsm.Object) []fsm.Key {
@@ -111,11 +112,29 @@ func (e evictor) ofRule(v fsm.View, o *fsm.Object) []fsm.Key {
 	return []fsm.Key{o.Key, allPods}
 }
 
-func allRules(v fsm.View) (keys []fsm.Key) {
+// rulesFor returns the keys of the rules that select one of the claim's devices.
+func rulesFor(v fsm.View, claim *resourcev1.ResourceClaim) (keys []fsm.Key) {
+	if claim.Status.Allocation == nil {
+		return nil
+	}
 	for o := range v.List(rules, "") {
-		keys = append(keys, o.Key)
+		if slices.ContainsFunc(claim.Status.Allocation.Devices.Results, func(d resourcev1.DeviceRequestAllocationResult) bool {
+			return selects(o.Value.(*resourcev1.DeviceTaintRule), d.Driver, d.Pool, d.Device)
+		}) {
+			keys = append(keys, o.Key)
+		}
 	}
 	return keys
+}
+
+// claimsOf returns the pod's claims that exist.
+func claimsOf(v fsm.View, pod *corev1.Pod) (found []*resourcev1.ResourceClaim) {
+	for _, name := range podrules.ResourceClaims(pod) {
+		if o, ok := v.Get(fsm.Key{Resource: claims, Namespace: pod.Namespace, Name: name}); ok {
+			found = append(found, o.Value.(*resourcev1.ResourceClaim))
+		}
+	}
+	return found
 }
 
 // consumers returns the keys of the pods that the claim is reserved for.

@@ -13,7 +13,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -29,12 +28,11 @@ type threat struct {
 
 // threatsTo returns the taints that will evict the pod.
 func threatsTo(v fsm.View, pod *corev1.Pod) (threats []threat) {
-	for _, name := range podrules.ResourceClaims(pod) {
-		o, ok := v.Get(fsm.Key{Resource: claims, Namespace: pod.Namespace, Name: name})
-		if !ok || !holds(pod, o.Value.(*resourcev1.ResourceClaim)) {
+	for _, claim := range claimsOf(v, pod) {
+		if !holds(pod, claim) {
 			continue
 		}
-		for _, device := range o.Value.(*resourcev1.ResourceClaim).Status.Allocation.Devices.Results {
+		for _, device := range claim.Status.Allocation.Devices.Results {
 			add := func(taint resourcev1.DeviceTaint, rule types.UID) {
 				if at, ends := toleratedUntil(device.Tolerations, taint); ends {
 					threats = append(threats, threat{at, rule})

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 // preResizeCapacity of a volume is the size of its file system, which a node has not expanded yet. The resizer writes it.
@@ -79,15 +80,8 @@ func (b *binder) takeDefaultClass(c *corev1.PersistentVolumeClaim) bool {
 // tellWaiting says for which pods a delayed claim waits.
 func (b *binder) tellWaiting(c *corev1.PersistentVolumeClaim) {
 	var pods []string
-	for o := range b.view.List("pods", c.Namespace) {
-		pod, ok := o.Value.(*corev1.Pod)
-		if !ok || pod.Spec.NodeName != "" || pod.DeletionTimestamp != nil {
-			continue
-		}
-		if slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool {
-			claimName, _ := volumeutil.ClaimOf(pod, &v)
-			return claimName == c.Name
-		}) {
+	for o := range b.view.ByIndex("pods", kinds.ByClaim, c.Namespace+"/"+c.Name) {
+		if pod := o.Value.(*corev1.Pod); pod.Spec.NodeName == "" && pod.DeletionTimestamp == nil {
 			pods = append(pods, pod.Name)
 		}
 	}
