@@ -105,3 +105,30 @@ func TestAPlanIsBounded(t *testing.T) {
 		t.Errorf("too many objects: %v", err)
 	}
 }
+
+func TestAPlanAllocatesDevices(t *testing.T) {
+	t.Parallel()
+	c := config(t, "s1")
+	run(t, c)
+	r, err := awaitPlan(t, api(t, c), `---
+{apiVersion: v1, kind: Namespace, metadata: {name: new}}
+---
+{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {capacity: {pods: 10}}}
+---
+{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: gpu}, spec: {}}
+---
+{apiVersion: resource.k8s.io/v1, kind: ResourceSlice, metadata: {name: n1},
+  spec: {driver: example.com, nodeName: n1, pool: {name: n1, generation: 1, resourceSliceCount: 1}, devices: [{name: only}]}}
+---
+{apiVersion: resource.k8s.io/v1, kind: ResourceClaimTemplate, metadata: {name: gpu},
+  spec: {spec: {devices: {requests: [{name: r, exactly: {deviceClassName: gpu}}]}}}}
+---
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 2, selector: {matchLabels: {a: b}},
+  template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: i}], tolerations: [{operator: Exists}],
+    resourceClaims: [{name: gpu, resourceClaimTemplateName: gpu}]}}}}
+`)
+	pods := fmt.Sprint(r.Pods)
+	if err != nil || len(r.Pods) != 2 || !strings.Contains(pods, "create n1") || !strings.Contains(pods, "cannot allocate all claims") {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
