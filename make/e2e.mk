@@ -100,5 +100,8 @@ postgresql-packages:
 chaos: build images kubectl test-packages postgresql ## PostgreSQL, a site and Jobs under faults, FOR=10m; SEED=N repeats a schedule
 	go run ./e2e/chaos $(if $(FOR),-for $(FOR)) $(if $(SEED),-seed $(SEED)) $(if $(ONLY),-only '$(ONLY)')
 
+chaos-csi: build images kubectl csi test-packages postgresql ## PostgreSQL on a CSI volume through a power cut, a reboot and a partition
+	HOLT_CHAOS_CSI=1 $(E2E) -v -run '^TestPostgreSQLOnACSIVolume$$' ./e2e/chaos
+
 chaos-short: build images kubectl test-packages postgresql ## only the short chaos run of make e2e
 	$(E2E) -v -run '^TestShortRun$$' ./e2e/chaos
