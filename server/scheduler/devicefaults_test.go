@@ -152,7 +152,23 @@ func TestASlowSearchStallsNoOtherPod(t *testing.T) {
 	w.stepUntil("the modest pod", func() bool { return w.on("modest") == "a" })
 }
 
-// A result from the background is void if another pod has taken the device meanwhile.
+func TestAResultFromTheBackgroundIsVoidIfItsDeviceWasTakenMeanwhile(t *testing.T) {
+	w := deviceWorld(t, "a")
+	w.loop = w.Loop(scheduler.NewWithLimits(dra.Limits{Patience: time.Nanosecond, Timeout: time.Minute}))
+	w.Create(gpus("a", 1), gpuClaim("quick"))
+	slow := strings.Repeat("[0, 1, 2, 3, 4, 5, 6, 7, 8, 9].all(i, ", 4) + "i >= 0))))"
+	w.gpuPod("slow", func(r *resourcev1.ExactDeviceRequest) { r.Selectors = selecting(slow) })
+	w.loop.Step()
+	ct.EditStatus(w.Cluster, "quick", func(c *resourcev1.ResourceClaim) {
+		c.Status.Allocation = &resourcev1.AllocationResult{Devices: resourcev1.DeviceAllocationResult{
+			Results: []resourcev1.DeviceRequestAllocationResult{{Request: "r", Driver: gpuDriver, Pool: "poola", Device: "d0"}}}}
+	})
+	w.stepUntil("the decision", func() bool { return w.why("slow").Status != "" })
+	if got := w.why("slow").Message; !strings.Contains(got, dra.NoDevices) {
+		t.Errorf("the pod is on %q, with the message %q", w.on("slow"), got)
+	}
+}
+
 func TestBackgroundSearchesAllocateNoDeviceTwice(t *testing.T) {
 	w := deviceWorld(t, "a", "b")
 	w.loop = w.Loop(scheduler.NewWithLimits(dra.Limits{Patience: time.Nanosecond, Timeout: time.Minute}))
