@@ -51,7 +51,7 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 		RuntimeHandler: cluster.RuntimeHandler, Certificates: cluster.API, Node: nodeSource{cluster},
 		Images: image.Importing{Store: images, Folder: cfg.ImportDir}, Users: images,
 		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit, CSI: drivers.csi,
-		Devices: drivers.devices, DeviceHolders: drivers.devices.Holders(),
+		Devices: drivers.devices, Holders: append(drivers.devices.Holders(), drivers.csi.Holders()...),
 	}, cfg.Log)
 	health, err = newHealth(cfg, cluster, desired, manager, drivers.csi, images, traffic)
 	return &workloads{manager, permits, health}, err

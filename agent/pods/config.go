@@ -87,9 +87,9 @@ type Parts struct {
 	Admit func(*corev1.Pod) (reason, message string)
 	// Permits is asked before a pod's sandbox is made. Nil permits everything.
 	Permits Permits
-	// Devices may be nil. DeviceHolders are the pods that have its devices at the start; their folders may be lost.
-	Devices       Devices
-	DeviceHolders []types.UID
+	// Devices may be nil. Holders are the pods that have devices or CSI volumes at the start; their folders may be lost.
+	Devices Devices
+	Holders []types.UID
 	// Synced is closed when Sources has all that is desired. Before, pods that it does not have are left as they are.
 	// Nil means at once.
 	Synced <-chan struct{}

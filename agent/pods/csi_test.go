@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/plugins"
@@ -56,6 +57,13 @@ func (s *storage) open(paths nodepaths.Paths, log *slog.Logger) (_ *csi.Node, st
 		log.Error("the driver is not registered", "error", err)
 	}
 	return drivers, func() { cancel(); group.Wait() }
+}
+
+func holders(drivers *csi.Node) []types.UID {
+	if drivers == nil {
+		return nil
+	}
+	return drivers.Holders()
 }
 
 // newCSINode makes a node whose claim "data" is a volume of the driver.
@@ -150,6 +158,18 @@ func TestADriverThatIsGoneAtTheUnmount(t *testing.T) {
 	driver.Start()
 	n.runsOtherPods()
 	n.waitGone("db")
+}
+
+// An agent of an older release ends such a pod, and knows nothing of its volume. The clean-up of newCSINode has the check.
+func TestTheVolumeOfAPodWithoutFoldersIsUnpublished(t *testing.T) {
+	t.Parallel()
+	n, _ := newCSINode(t)
+	n.stop()
+	drivers, stop := n.storage.open(n.cfg.Paths, slog.New(slog.DiscardHandler))
+	_, err := drivers.Publish(t.Context(), &csi.Volume{Pod: newPod("lost"), Persistent: n.storage.volume})
+	stop()
+	testkit.Must(t, err)
+	n.start()
 }
 
 func TestAFileSystemThatHangsHoldsOnlyItsPod(t *testing.T) {

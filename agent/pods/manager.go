@@ -90,7 +90,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	known = append(known, m.parts.DeviceHolders...)
+	known = append(known, m.parts.Holders...)
 	m.restore(known)
 	group.Go(func() { m.spares.Run(ctx) })
 	synced := m.parts.Synced

@@ -30,10 +30,11 @@ type driver struct {
 	client         *grpc.Client
 
 	// The rest is guarded by Node.announcing.
-	info      infoAnswer
-	announced bool
-	// nextInfo is when the driver is asked for its limit of volumes again. Zero means never.
-	nextInfo time.Time
+	info infoAnswer
+	// announced is zero until the Node and the CSINode have info.
+	announced time.Time
+	// limitPeriod is how often the driver is asked for its limit of volumes. Zero means never.
+	limitPeriod time.Duration
 }
 
 func (d *driver) call(ctx context.Context, method string, request, answer any) error {

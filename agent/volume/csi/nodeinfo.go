@@ -22,6 +22,9 @@ import (
 // the CSINode: a driver enters it first, and leaves it last.
 const nodeIDAnnotation = "csi.volume.kubernetes.io/nodeid"
 
+// reannounce is how soon the agent notices a deleted CSINode, or a new period in a CSIDriver.
+const reannounce = 5 * time.Minute
+
 var errTopology = errors.New("detected topology value collision")
 
 // syncDrivers announces drivers that the cached Node lacks, and withdraws drivers that are gone. Until the start is over, it
@@ -31,10 +34,11 @@ func (n *Node) syncDrivers(ctx context.Context, cached *corev1.Node, startOver b
 		drivers, _ := n.currentDrivers()
 		ids := nodeIDs(cached)
 		for _, d := range drivers {
-			if !d.announced || ids[d.name] != d.info.NodeID {
-				errs = errors.Join(errs, n.announce(ctx, d))
-			} else if !d.nextInfo.IsZero() && time.Now().After(d.nextInfo) {
+			switch age := time.Since(d.announced); {
+			case d.limitPeriod > 0 && age >= d.limitPeriod:
 				errs = errors.Join(errs, n.updateLimit(ctx, d))
+			case age >= reannounce || ids[d.name] != d.info.NodeID:
+				errs = errors.Join(errs, n.announce(ctx, d))
 			}
 		}
 		for name := range ids {
@@ -54,12 +58,10 @@ func (n *Node) updateLimit(ctx context.Context, d *driver) error {
 	short, cancel := context.WithTimeout(ctx, registrationWait)
 	defer cancel()
 	info, err := d.readInfo(short)
-	if err != nil {
-		d.nextInfo = time.Now().Add(lastRetry)
-		return err
+	if err == nil {
+		d.info.MaxVolumes = info.MaxVolumes
 	}
-	d.info.MaxVolumes = info.MaxVolumes
-	return n.announce(ctx, d)
+	return errors.Join(err, n.announce(ctx, d))
 }
 
 // announce writes a driver's node ID, topology and limit into the Node and the CSINode.
@@ -87,9 +89,9 @@ func (n *Node) announce(ctx context.Context, d *driver) error {
 		return err
 	}
 	spec, err := n.driverSpec(ctx, d.name)
-	d.announced, d.nextInfo = err == nil, time.Time{}
-	if seconds := ptr.Deref(spec.NodeAllocatableUpdatePeriodSeconds, 0); seconds > 0 {
-		d.nextInfo = time.Now().Add(time.Duration(min(seconds, math.MaxInt32)) * time.Second)
+	if err == nil {
+		d.announced = time.Now()
+		d.limitPeriod = time.Duration(min(ptr.Deref(spec.NodeAllocatableUpdatePeriodSeconds, 0), math.MaxInt32)) * time.Second
 	}
 	return err
 }

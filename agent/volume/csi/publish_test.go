@@ -144,6 +144,9 @@ func TestAVolumeIsInUseFromBeforeItsStagingUntilAfterwards(t *testing.T) {
 	n.unpublish("p")
 	n.start() // the next agent knows that the second pod has the volume
 	n.register()
+	if holders := n.Holders(); !slices.Equal(holders, []types.UID{"q"}) {
+		t.Errorf("the holders are %q", holders)
+	}
 	if text, _ := os.ReadFile(filepath.Join(second, "data")); string(text) != "a" {
 		t.Errorf("the second pod reads %q", text)
 	}

@@ -3,8 +3,10 @@ package csi
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -42,6 +44,16 @@ func (n *Node) use(id volumeID, pod types.UID) *nodeVolume {
 	v := n.volume(id)
 	v.pods[pod] = true
 	return v
+}
+
+// Holders returns the pods that need Unpublish. A pod may appear more than once.
+func (n *Node) Holders() (pods []types.UID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, v := range n.volumes {
+		pods = slices.AppendSeq(pods, maps.Keys(v.pods))
+	}
+	return pods
 }
 
 // release lets Run unstage the volumes that only this pod has used.
