@@ -95,7 +95,8 @@ spec:
 {{- if .Options.Sidecars}}
         - name: provisioner
           image: holt.local/csi:1
-          command: [/csi-provisioner, --default-fstype=xfs, --enable-capacity, --capacity-ownerref-level=2, --capacity-threads=16,
+          command: [/csi-provisioner, --default-fstype=xfs, --strict-topology,
+            --enable-capacity, --capacity-for-immediate-binding, --capacity-ownerref-level=2, --capacity-threads=16,
             --kube-api-capacity-qps=1000, --kube-api-capacity-burst=1000]
           args: *flags
           env:
@@ -124,7 +125,6 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: {name: {{.Name}}}
 provisioner: {{.Name}}
-volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: true
 ---
 apiVersion: storage.k8s.io/v1

@@ -81,8 +81,8 @@ func (c *controller) createVolume(r *csi.CreateVolumeRequest, size int64) (*imag
 	}
 	volume := c.volumes.named(r.Name)
 	volume.size, volume.Parameters, volume.Grow = size, r.MutableParameters, source != nil && source.size < size
-	if zones := slices.Concat(r.AccessibilityRequirements.GetPreferred(), r.AccessibilityRequirements.GetRequisite()); len(zones) > 0 {
-		volume.Zone = zones[0].Segments[zoneKey]
+	for _, zone := range r.AccessibilityRequirements.GetRequisite() {
+		volume.Zones = append(volume.Zones, zone.Segments[zoneKey])
 	}
 	return volume, volume.create(source)
 }
@@ -217,8 +217,8 @@ func checkMutable(parameters map[string]string) error {
 
 func describeVolume(volume *image) *csi.Volume {
 	description := &csi.Volume{VolumeId: volume.id, CapacityBytes: volume.size}
-	if volume.Zone != "" {
-		description.AccessibleTopology = []*csi.Topology{topology(volume.Zone)}
+	for _, zone := range volume.Zones {
+		description.AccessibleTopology = append(description.AccessibleTopology, topology(zone))
 	}
 	return description
 }

@@ -56,7 +56,7 @@ type image struct {
 	modified time.Time
 
 	Source     string            `json:",omitempty"` // the volume of a snapshot
-	Zone       string            `json:",omitempty"`
+	Zones      []string          `json:",omitempty"`
 	Parameters map[string]string `json:",omitempty"`
 	Grow       bool              `json:",omitempty"` // the volume is larger than the source of its file system
 	Node       string            `json:",omitempty"` // the node to which the volume is attached
