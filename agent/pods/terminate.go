@@ -301,7 +301,7 @@ func (t *terminator) release(ctx context.Context) error {
 		t.box.shim, t.box.watching = nil, nil
 		failpoint.Here(failpoint.ShutDown)
 	}
-	if err := client.Cleanup(ctx, t.state.runs); err != nil {
+	if err := t.killSandbox(ctx); err != nil {
 		return err
 	}
 	failpoint.Here(failpoint.CleanedUp)
@@ -334,6 +334,18 @@ func (t *terminator) release(ctx context.Context) error {
 	}
 	failpoint.Here(failpoint.Released)
 	return nil
+}
+
+// killSandbox removes what the shim has left. A process that waits in the kernel keeps its pod, because its writes can still arrive.
+func (t *terminator) killSandbox(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, t.m.cfg.Timing.Call)
+	defer cancel()
+	err := client.Cleanup(ctx, t.state.runs)
+	if errors.Is(err, context.DeadlineExceeded) {
+		t.state.event("sandbox", corev1.EventTypeWarning, "FailedKillPod",
+			"The pod stays until its processes have ended. Usually they wait for an NFS server or a disk: repair that, or reboot the node")
+	}
+	return err
 }
 
 // releaseDisk removes everything but the record and the CSI volumes.

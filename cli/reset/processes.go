@@ -112,6 +112,9 @@ func planPods(p *plan, r machine.Role) error {
 		for _, g := range groups {
 			err = errors.Join(err, g.Kill(ctx), g.Remove(ctx))
 		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = fmt.Errorf("%w; if they wait for an NFS server or a disk, repair that or reboot", err)
+		}
 		if root == agent.DefaultCgroupRoot {
 			parents = append(parents, filepath.Dir(root))
 		}
