@@ -121,8 +121,8 @@ func (n *node) start() {
 	}
 	log := slog.New(slog.NewTextHandler(n.Output(), &slog.HandlerOptions{Level: level}))
 	drivers, stopDrivers := n.storage.open(n.cfg.Paths, log)
-	n.Manager = pods.New(n.cfg, pods.Parts{CSI: drivers, Holders: holders(drivers), Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
-		Permits: n.permits, Devices: &n.gpus, Holders: n.gpus.list(),
+	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
+		Permits: n.permits, Devices: &n.gpus, CSI: drivers, Holders: append(n.gpus.list(), holders(drivers)...),
 		RuntimeHandler: func(_ context.Context, class string) (string, error) { return class, nil }}, log)
 	n.api.changed(n.Manager.Sync)
 	ctx, cancel := context.WithCancel(context.Background())
