@@ -42,7 +42,8 @@ func ResourceClaimStatus(authz Authorizer) Step {
 		for _, driver := range changedDrivers(&next.Status, &old.Status) {
 			if !slices.ContainsFunc(verbs, func(verb string) bool { return may(verb, resourcev1.SubresourceDriver, a.Namespace, driver) }) {
 				errs = append(errs, field.Forbidden(field.NewPath("status", "devices"), fmt.Sprintf(
-					`changing status.devices requires resource="resourceclaims/driver", verb="%s" permission for the name %q`, verbs, driver)))
+					`changing status.devices requires resource="resourceclaims/driver", verb="%s" permission: driver %q is forbidden: User %q cannot %s it`,
+					verbs, driver, a.User.Name, verbs[0])))
 			}
 		}
 		if len(errs) > 0 {
