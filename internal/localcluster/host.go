@@ -96,7 +96,9 @@ func (h *host) powerOff(ctx context.Context) error {
 	if err := setCut(h.Link, true); err != nil {
 		return err
 	}
-	if err := h.groups.kill(ctx, h.cgroup); err != nil {
+	stop, err := abortNFS(ctx, h.paths.dir)
+	err = errors.Join(err, h.groups.kill(ctx, h.cgroup))
+	if stop(); err != nil {
 		return err
 	}
 	if err := h.reaped(ctx); err != nil {

@@ -1,13 +1,19 @@
 package localcluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // unmountBelow unmounts everything at or below dir in this mount namespace. It returns an error if anything is left.
@@ -39,6 +45,33 @@ func unmountBelow(dir string) error {
 			return failure
 		}
 	}
+}
+
+// abortNFS fails all requests of the pods' NFS volumes below dir, until stop is called. A host that is cut off cannot deliver its
+// writes, and a process with such writes cannot be killed. Each network namespace has NFS clients of its own.
+func abortNFS(ctx context.Context, dir string) (stop func(), err error) {
+	volumes, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
+		return !strings.HasPrefix(m.Mountpoint, dir+"/") || !strings.Contains(m.Mountpoint, "/volumes/kubernetes.io~nfs/"), false
+	})
+	ctx, cancel := context.WithCancel(ctx)
+	var group sync.WaitGroup
+	for _, m := range volumes {
+		group.Go(func() {
+			fd, err := unix.Open(m.Mountpoint, unix.O_PATH|unix.O_CLOEXEC, 0) // keeps the mount for the next round
+			if err != nil {
+				return // its pod has ended
+			}
+			for sleep.For(ctx, 100*time.Millisecond) {
+				_ = unix.Unmount(m.Mountpoint, unix.MNT_FORCE) // aborts the requests, and then finds the mount busy
+			}
+			_ = unix.Close(fd)
+			_ = mounts.Detach(context.WithoutCancel(ctx), m.Mountpoint) // unmountBelow reports a mount that stays
+		})
+	}
+	return func() {
+		cancel()
+		group.Wait()
+	}, err
 }
 
 // fiThaw is FITHAW of linux/fs.h.
