@@ -24,6 +24,9 @@ vm-upgrade: released images kubectl vm-packages ## three machines go from the ol
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/run.sh upgrade
 
+vm-drivers: build images kubectl vm-packages ## two machines with an NFS export that hangs, and a log collector
+	e2e/vm/run.sh drivers
+
 VAGRANT_BOX := bin/debian.box
 
 vagrant-packages:
