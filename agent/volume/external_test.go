@@ -142,3 +142,14 @@ func TestAPodOfAnEarlierReleaseKeepsItsFolders(t *testing.T) {
 		t.Errorf("after a reboot, the claim is at %s", place)
 	}
 }
+
+func TestVolumesFollowTheKubeletFolder(t *testing.T) {
+	f := newFixture(t, configMap(corev1.ConfigMapVolumeSource{}, "m"))
+	f.maps["m"] = &corev1.ConfigMap{Data: map[string]string{"a": "x"}}
+	f.make()
+	f.node.Paths.Kubelet = t.TempDir()
+	f.restart()
+	if place := f.make().Places["v0"]; place != f.inKubelet("volumes/kubernetes.io~configmap/v0") || text(f.dir+"/v0/a") != "x" {
+		t.Errorf("after a change of --kubelet-dir, the volume is at %s", place)
+	}
+}

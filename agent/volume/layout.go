@@ -54,12 +54,15 @@ func parsePlace(place string) (kind, plugin, name string) {
 	return filepath.Base(place[:i]), parts[0], parts[1]
 }
 
-// home returns the folder for a volume of files, and makes its entry if it has none.
+// home returns the folder for a volume of files, and links its entry there. After a reboot, the entry may lead to a former kubelet folder.
 func (r request) home() (string, error) {
-	if _, err := os.Lstat(r.entry); !errors.Is(err, fs.ErrNotExist) {
-		return Place(r.set.dir, r.volume.Name), err
+	if info, err := os.Lstat(r.entry); err == nil && info.IsDir() {
+		return r.entry, nil
 	}
 	place := r.set.volumeDir(r.kind.plugin, r.volume.Name)
+	if Place(r.set.dir, r.volume.Name) == place {
+		return place, nil
+	}
 	return place, errors.Join(os.MkdirAll(filepath.Dir(place), 0o750), link(r.entry, place))
 }
 
