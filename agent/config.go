@@ -130,7 +130,7 @@ func (c *Config) validate() error {
 	_, wrongLimit := c.sitesMemory()
 	c.Overlay = cmp.Or(c.Overlay, network.OverlayAuto)
 	errs = errors.Join(errs, err, wrong, wrongLimit, c.Shutdown.Check(), c.Overlay.Validate(),
-		validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
+		c.validateFolders(), validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
 	if len(c.Join) == 0 {
 		errs = errors.Join(errs, errors.New("--join must name at least one server: https://HOST:6443"))
 	}

@@ -88,6 +88,7 @@ func TestMistakes(t *testing.T) {
 		{"server --service-cidr 10.43.0.0/16,fd00:43::/112,10.44.0.0/16", "at most one"},
 		{"agent --node-ip 127.0.0.1,127.0.0.2", "one IPv4 and one IPv6"},
 		{"agent --node-ip ::1 --join https://::1:6443", "brackets"},
+		{"agent --node-ip 192.0.2.1 --log-dir " + dir + "/ --data-dir " + dir, "a folder of its own"},
 		{"agent --node-ip x", "--node-ip"},
 		{"agent --node-ip 192.0.2.1 --sites-memory-limit 512 --data-dir " + dir, "at least 64Mi"},
 		{"agent --node-ip 192.0.2.1 --data-dir " + dir, "--join"},

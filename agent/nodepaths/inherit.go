@@ -1,6 +1,7 @@
 package nodepaths
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // ReleasedLogs is the name in the data folder under which v0.1.0 and v0.2.0 read and write the pods' logs.
@@ -55,13 +58,13 @@ func moveEntries(from, to string) error {
 }
 
 // ReleaseLogs undoes what Open has done to Logs, after the pods' logs are removed. Folders with other files stay.
-func (p Paths) ReleaseLogs(dataDir string) error {
+func (p Paths) ReleaseLogs(ctx context.Context, dataDir string) error {
 	old := filepath.Join(dataDir, ReleasedLogs)
 	var err error
 	if target, _ := os.Readlink(old); target == p.PodLogs() { // anything else is no link of Holt's
 		err = os.Remove(old)
-	} else if _, notLink := os.Readlink(p.PodLogs()); notLink != nil && sameFile(old, p.PodLogs()) {
-		err = unmount(p.PodLogs())
+	} else if sameFile(old, p.PodLogs()) {
+		err = mounts.Detach(ctx, p.PodLogs())
 	}
 	if err != nil {
 		return err

@@ -1,25 +1,28 @@
 package nodepaths
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"strings"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // share puts dir on a shared mount, so that the node sees what a driver mounts there in its container. Under systemd all
 // mounts are shared already.
 func share(dir string) error {
-	dir, mounts, err := mountsAbove(dir)
+	dir, above, err := mountsAbove(dir)
 	if err != nil {
 		return err
 	}
-	if len(mounts) > 0 && strings.Contains(mounts[0].Optional, "shared:") {
+	if len(above) > 0 && strings.Contains(above[0].Optional, "shared:") {
 		return nil
 	}
-	if len(mounts) == 0 || mounts[0].Mountpoint != dir {
+	if len(above) == 0 || above[0].Mountpoint != dir {
 		if err := unix.Mount(dir, dir, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 			return fmt.Errorf("mount %s on itself: %w", dir, err)
 		}
@@ -31,24 +34,17 @@ func share(dir string) error {
 }
 
 // Unshare removes the mount that Open has made of Kubelet. A disk or another folder that is mounted there stays.
-func (p Paths) Unshare() error {
-	dir, mounts, err := mountsAbove(p.Kubelet)
-	if err != nil || len(mounts) < 2 {
+func (p Paths) Unshare(ctx context.Context) error {
+	dir, above, err := mountsAbove(p.Kubelet)
+	if err != nil || len(above) < 2 {
 		return err
 	}
-	top, parent := mounts[0], mounts[1]
+	top, parent := above[0], above[1]
 	if top.Mountpoint != dir || top.Major != parent.Major || top.Minor != parent.Minor ||
 		top.Root != filepath.Join(parent.Root, strings.TrimPrefix(dir, parent.Mountpoint)) {
 		return nil
 	}
-	return unmount(dir)
-}
-
-func unmount(dir string) error {
-	if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
-		return fmt.Errorf("unmount %s: %w", dir, err)
-	}
-	return nil
+	return mounts.Detach(ctx, dir)
 }
 
 // mountsAbove returns dir without links, and the mount that has dir, followed by that mount's ancestors.

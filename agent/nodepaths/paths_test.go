@@ -6,6 +6,17 @@ import (
 	"github.com/holt-project/holt/agent/nodepaths"
 )
 
+func TestOnlyALocalHostLeavesTheUsualFolders(t *testing.T) {
+	usual := nodepaths.Paths{Kubelet: nodepaths.DefaultKubelet, Logs: "/mine"}
+	for root, want := range map[string]nodepaths.Paths{
+		"/holt/pods": usual, "/system/holt/pods": usual, "/holt/default/agent-1/pods": {Logs: "/mine", Redirect: true},
+	} {
+		if got := usual.ForCgroup(root); got != want {
+			t.Errorf("the cgroup root %s gives %+v, want %+v", root, got, want)
+		}
+	}
+}
+
 func TestRedirect(t *testing.T) {
 	moved := nodepaths.Paths{Kubelet: "/h/kubelet", Logs: "/h/log"}
 	local := moved

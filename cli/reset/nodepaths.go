@@ -28,7 +28,7 @@ func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 		return nil, err
 	}
 	p.add("Delete the logs of Holt's pods", []string{paths.PodLogs(), paths.ContainerLogs()},
-		func(context.Context) error { return removeLogs(paths, dataDir) })
+		func(ctx context.Context) error { return removeLogs(ctx, paths, dataDir) })
 	real, err := filepath.EvalSymlinks(dataDir)
 	own := nodepaths.Paths{}.OrBelow(dataDir)
 	for _, f := range nodepaths.Folders() {
@@ -62,7 +62,7 @@ func planKubelet(p *plan, paths nodepaths.Paths, dataDir string) error {
 	return planFolder(p, title, f, nil)
 }
 
-func removeLogs(paths nodepaths.Paths, dataDir string) error {
+func removeLogs(ctx context.Context, paths nodepaths.Paths, dataDir string) error {
 	own, err := paths.OwnLogs()
 	for _, logs := range own {
 		err = errors.Join(err, logs.Remove())
@@ -70,5 +70,5 @@ func removeLogs(paths nodepaths.Paths, dataDir string) error {
 	if err != nil {
 		return err
 	}
-	return paths.ReleaseLogs(dataDir)
+	return paths.ReleaseLogs(ctx, dataDir)
 }

@@ -22,7 +22,7 @@ type folder struct {
 	linked  bool     // a link leads to dir, and would dangle without it
 	others  []string // paths that other steps remove
 	// unshare, unless it is nil, removes Holt's mount of dir itself.
-	unshare func() error
+	unshare func(context.Context) error
 }
 
 // survey sorts a folder's entries. Mounts are absolute paths, and the others are relative to the folder.
@@ -98,7 +98,7 @@ func (f folder) remove(ctx context.Context) error {
 		return err
 	}
 	if f.unshare != nil && len(s.mounts) == 0 {
-		if err := f.unshare(); err != nil {
+		if err := f.unshare(ctx); err != nil {
 			return err
 		}
 	}
