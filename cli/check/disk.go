@@ -72,7 +72,7 @@ func nodeFolders(c *checker) {
 		}
 		if err := f.Taken(dir, dataDir); err != nil {
 			c.add(Warning, fmt.Sprintf("%v, so %s will not find Holt's files there", err, f.Users),
-				"uninstall the other Kubernetes and reboot; or set --"+f.Flag+", and give them that folder")
+				"uninstall the other Kubernetes, delete these files and reboot; or set --"+f.Flag+", and give them that folder")
 		} else if f.Of(used) != "" {
 			c.add(Warning, fmt.Sprintf("the agent uses %s instead of %s", f.Of(used), dir), "reboot: --"+f.Flag+" applies when no pod runs")
 		}
