@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // sortedKeys are a map's keys in order, so that errors come in the same order every time.
@@ -60,18 +62,10 @@ func validateQuantity(name corev1.ResourceName, amount resource.Quantity, path *
 	if amount.Sign() < 0 {
 		errs = append(errs, field.Invalid(path, amount.String(), "must be greater than or equal to 0"))
 	}
-	if (counted.Has(name) || extendedResource(name)) && amount.MilliValue()%1000 != 0 {
+	if (counted.Has(name) || podrules.IsExtendedResource(name)) && amount.MilliValue()%1000 != 0 {
 		errs = append(errs, field.Invalid(path, amount.String(), "must be an integer"))
 	}
 	return errs
-}
-
-// extendedResource reports whether the name is that of a device, which pods can only have as a whole.
-func extendedResource(name corev1.ResourceName) bool {
-	if nativeResource(name) || strings.HasPrefix(string(name), corev1.DefaultResourceRequestsPrefix) {
-		return false
-	}
-	return len(qualifiedName(corev1.DefaultResourceRequestsPrefix+name)) == 0
 }
 
 // validateAmounts checks that none of the amounts is negative.
