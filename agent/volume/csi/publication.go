@@ -62,6 +62,10 @@ func (n *Node) prepare(ctx context.Context, v *Volume) (_ *publication, err erro
 	if v.Persistent != nil && ptr.Deref(p.spec.AttachRequired, true) {
 		p.record.Attachment = attachment.Name(p.source, n.cfg.Name)
 	}
+	if slices.Contains(v.accessModes(), corev1.ReadWriteOncePod) {
+		p.shared, err = n.useAlone(v.id(), v.Pod.UID)
+		return p, err
+	}
 	p.shared = n.use(v.id(), v.Pod.UID)
 	return p, nil
 }

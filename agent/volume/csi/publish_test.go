@@ -91,6 +91,18 @@ func TestAnInlineVolumeIsRepublishedWithNewTokens(t *testing.T) {
 	n.wantMethods("Publish Unpublish")
 }
 
+func TestAReadWriteOncePodVolumeHasOnePodAtATime(t *testing.T) {
+	n := newNode(t)
+	pv := n.attached("a")
+	pv.Spec.AccessModes[0] = corev1.ReadWriteOncePod
+	n.publish(n.use("first", pv))
+	n.publish(n.use("first", pv))
+	_, err := n.Publish(t.Context(), n.use("second", pv))
+	n.fails(err, "already in use by another pod")
+	n.unpublish("first")
+	n.publish(n.use("second", pv))
+}
+
 func TestTheFSGroupPolicy(t *testing.T) {
 	n := newNode(t)
 	for i, c := range []struct {

@@ -46,6 +46,18 @@ func (n *Node) use(id volumeID, pod types.UID) *nodeVolume {
 	return v
 }
 
+// useAlone is use for a ReadWriteOncePod volume. The scheduler does not see a pod that names its node, and a driver need not check.
+func (n *Node) useAlone(id volumeID, pod types.UID) (*nodeVolume, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	v := n.volume(id)
+	if len(v.pods) > 0 && !v.pods[pod] {
+		return nil, errors.New("volume uses the ReadWriteOncePod access mode and is already in use by another pod")
+	}
+	v.pods[pod] = true
+	return v, nil
+}
+
 // Holders returns the pods that need Unpublish. A pod may appear more than once.
 func (n *Node) Holders() (pods []types.UID) {
 	n.mu.Lock()
