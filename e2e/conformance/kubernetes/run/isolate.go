@@ -34,7 +34,9 @@ func runIsolated(ctx context.Context, args []string) (err error) {
 	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-c", shell, "init", self}, args...)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.Env = append(os.Environ(), fmt.Sprint(outerPIDEnv, "=", os.Getpid()), "HOLT_SANDBOX_ROOT="+root)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET, Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET, Setpgid: true, Pdeathsig: syscall.SIGTERM,
+	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 2 * patience
 	return cmd.Run()

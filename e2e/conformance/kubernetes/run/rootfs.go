@@ -27,11 +27,12 @@ const basePrograms = `[ awk base64 basename bash blockdev cat chgrp chmod chown 
 // networkPrograms are what the tests call in agnhost and glibc-dns-testing.
 const networkPrograms = `curl dig ip nc.openbsd nslookup ss wget`
 
-// Accounts: agnhost's image has a user that belongs to a group.
+// Accounts: agnhost's image has a user that belongs to a group. In busybox, tests expect ls to print the group 1000 as a number.
 const (
 	passwd = "root:x:0:0:root:/:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/false\n" +
 		"user-defined-in-image:x:1000:1000::/home/user-defined-in-image:/bin/sh\n"
-	group = "root:x:0:\nnogroup:x:65534:\nuser-defined-in-image:x:1000:\ngroup-defined-in-image:x:50000:user-defined-in-image\n"
+	busyboxGroup = "root:x:0:\nnogroup:x:65534:\n"
+	group        = busyboxGroup + "user-defined-in-image:x:1000:\ngroup-defined-in-image:x:50000:user-defined-in-image\n"
 )
 
 // skeleton has the files and folders that every base image has.
@@ -66,6 +67,7 @@ func busyboxLayer() (ociarchive.Layer, error) {
 		return nil, fmt.Errorf("asking busybox for its commands: %w", err)
 	}
 	layer := skeleton()
+	layer["/etc/group"] = ociarchive.File{Data: []byte(busyboxGroup)}
 	layer["/bin/busybox"] = ociarchive.File{Source: busybox, Mode: 0o755}
 	layer["/usr/bin/env"] = ociarchive.File{Link: "/bin/busybox"}
 	for _, name := range strings.Fields(string(out)) {
