@@ -121,10 +121,9 @@ func TestAPodThatWaitsForAVolume(t *testing.T) {
 		"node b, which is not ready => .* kubectl taint node/b node.kubernetes.io/out-of-service=nodeshutdown:NoExecute$": placed(
 			attachedTo("b", "attached: true"), node("b", "Unknown", "")),
 
-		"FailedMount: .* => read the log of the CSI driver":     mounting("FailedMount", "rpc error: code = NotFound desc = volume not found"),
-		"FailedMapVolume: .* => read the log of the CSI driver": mounting("FailedMapVolume", "rpc error: code = Internal"),
-		"=> install the package nfs-common":                     mounting("FailedMount", "the node has no program mount.nfs"),
-		"=> start the NFS server":                               mounting("FailedMount", "cannot mount nas:/data: the server has not answered"),
+		"FailedMount: .* => read the log of the CSI driver": mounting("FailedMount", "rpc error: code = NotFound desc = volume not found"),
+		"=> install the package nfs-common":                 mounting("FailedMount", "the node has no program mount.nfs"),
+		"=> start the NFS server":                           mounting("FailedMount", "cannot mount nas:/data: the server has not answered"),
 
 		"its deletion waits: FailedUnmount: .* => start the driver": {event("Pod", "FailedUnmount", "the driver is gone"),
 			namespaced("v1", "Pod", "p, deletionTimestamp: '2030-01-01T00:00:00Z'", "spec: {nodeName: a}")},

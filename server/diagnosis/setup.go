@@ -25,7 +25,6 @@ var mountAdvice = []advice{
 // setupAdvice has the advice for the Events that keep a pod from starting on its node, by their reasons.
 var setupAdvice = map[string][]advice{
 	"FailedMount":            mountAdvice,
-	"FailedMapVolume":        mountAdvice,
 	"FailedCreatePodSandBox": mountAdvice,
 	"FailedAttachVolume": {
 		{"Waiting for detach", "delete the pod that uses the volume on the other node; if that node is switched off, give it the out-of-service taint"},
