@@ -41,9 +41,9 @@ conformance: build images kubectl test-packages suite $(if $(filter e2e/conforma
 	go run ./e2e/conformance/kubernetes/run -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL)) \
 		$(if $(filter e2e/conformance/kubernetes/run/services.txt,$(LIST)),-like-cloud)
 
-STORAGE ?= local external mock
+STORAGE ?= local external mock dra
 
-conformance-storage: build images kubectl test-packages suite csi-sanity ## Kubernetes' tests of volumes: the lists of STORAGE='local external mock'
+conformance-storage: build images kubectl test-packages suite csi-sanity ## Kubernetes' tests of volumes and devices: the lists of STORAGE='local external mock dra'
 	@failed=; for list in $(STORAGE); do \
 		go run ./e2e/conformance/kubernetes/run -suite $(SUITE) -storage -servers 1 -parallel $(or $(PARALLEL),8) \
 			-list e2e/conformance/kubernetes/run/$$list.txt -out bin/conformance-$$list || failed="$$failed $$list"; \

@@ -143,8 +143,8 @@ func TestOnlyAMarkedTestMayFail(t *testing.T) {
 	}
 }
 
-func TestTheManualExplainsEachDifferenceOfTheWideList(t *testing.T) {
-	tests, err := selection{list: "wide.txt"}.read()
+func TestTheManualExplainsEachDifference(t *testing.T) {
+	lists, err := filepath.Glob("*.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,9 +152,15 @@ func TestTheManualExplainsEachDifferenceOfTheWideList(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, why := range tests.differences {
-		if !strings.Contains(string(page), why) {
-			t.Errorf("conformance.md lacks %q, the explanation of %s", why, name)
+	for _, list := range lists {
+		tests, err := selection{list: list}.read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, why := range tests.differences {
+			if !strings.Contains(string(page), why) {
+				t.Errorf("conformance.md lacks %q, the explanation of %s", why, name)
+			}
 		}
 	}
 }
