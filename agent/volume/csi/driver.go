@@ -15,11 +15,13 @@ import (
 
 	"github.com/holt-project/holt/agent/plugins"
 	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
 	// callTimeout is the kubelet's limit for one call.
 	callTimeout = 2 * time.Minute
+	answerGrace = time.Second
 	// registrationWait is how long a volume waits for its driver without an error. The drivers register just after the agent's start.
 	registrationWait = 3 * time.Second
 )
@@ -44,6 +46,15 @@ func (d *driver) call(ctx context.Context, method string, request, answer any) e
 		return fmt.Errorf("%s of the CSI driver %s: %w", method, d.name, err)
 	}
 	return nil
+}
+
+// change is call for a step that must be undone unless the driver refuses it. When ctx ends, the driver still has a moment to
+// answer. Otherwise the deletion of a pod would often leave the outcome unknown.
+func (d *driver) change(ctx context.Context, method string, request any) error {
+	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { sleep.For(call, answerGrace); cancel() })()
+	return d.call(call, method, request, new(grpc.Empty))
 }
 
 // capabilities asks each time, because a driver can be upgraded while its registrar keeps running.

@@ -11,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -74,7 +73,7 @@ func (n *Node) publish(ctx context.Context, p *publication, stage bool) (err err
 			return err
 		}
 		failpoint.Here(failpoint.PublishNoted)
-		if err = p.driver.call(ctx, "NodePublishVolume", request, new(grpc.Empty)); fresh && refused(err) {
+		if err = p.driver.change(ctx, "NodePublishVolume", request); fresh && refused(err) {
 			return errors.Join(err, n.forget(dir, p.record.Target))
 		}
 		failpoint.Here(failpoint.Published)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
@@ -23,6 +24,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/linux/mounts"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -300,4 +302,19 @@ func TestADriverThatCannotComeBack(t *testing.T) {
 		os.Remove(file), os.Remove(filepath.Dir(record.StagingPath)+"/vol_data.json")))
 	n.unpublish("p")
 	n.awaitClean()
+}
+
+func TestARefusalCountsAlsoIfThePodIsDeletedDuringTheCall(t *testing.T) {
+	n := newNode(t)
+	ctx, deletePod := context.WithCancel(t.Context())
+	n.driver.SetFault(func(call context.Context, _ csitest.Call) error {
+		deletePod()
+		sleep.For(call, 10*time.Millisecond)
+		return grpc.Errorf(grpc.InvalidArgument, "no such pool")
+	})
+	_, err := n.Publish(ctx, n.use("p", n.attached("a")))
+	n.fails(err, "no such pool")
+	n.unpublish("p")
+	n.awaitClean()
+	n.wantMethods("Stage")
 }

@@ -96,9 +96,9 @@ func (n *Node) stage(ctx context.Context, p *publication) error {
 		return err
 	}
 	failpoint.Here(failpoint.StageNoted)
-	err = p.driver.call(ctx, "NodeStageVolume", stageRequest{
+	err = p.driver.change(ctx, "NodeStageVolume", stageRequest{
 		VolumeID: staged.Handle, PublishContext: p.context, StagingPath: n.cfg.Paths.ForPods(staged.Staging),
-		Capability: p.capability(), Secrets: secrets, VolumeContext: p.source.VolumeAttributes}, new(grpc.Empty))
+		Capability: p.capability(), Secrets: secrets, VolumeContext: p.source.VolumeAttributes})
 	if fresh && refused(err) {
 		return errors.Join(err, n.forget(dir, staged.Staging))
 	}
