@@ -185,7 +185,7 @@ func TestAPodThatCannotRunSaysWhy(t *testing.T) {
 	}
 
 	volume := newPod("volume", container("main", "sleep"))
-	volume.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{NFS: &corev1.NFSVolumeSource{}}}}
+	volume.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{ISCSI: &corev1.ISCSIVolumeSource{}}}}
 	n.api.create(volume)
 	n.waitPod("volume", "refused", func(p *corev1.Pod) bool { return p.Status.Reason == "Unsupported" && p.Status.Message != "" })
 	for _, reason := range []string{"Pulling", "Failed", "BackOff", "InspectFailed", "ErrImageNeverPull", "Unsupported"} {
