@@ -25,9 +25,11 @@ operator:
 	cd e2e/programs/operator && go build -ldflags '-s -w' -o $(CURDIR)/bin/operator .
 
 csi:
+	go -C e2e/programs/csi vet ./...
 	go -C e2e/programs/csi build -ldflags '-s -w' -o $(CURDIR)/bin/csi .
 
 devices:
+	go -C e2e/programs/devices vet ./...
 	go -C e2e/programs/devices build -ldflags '-s -w' -o $(CURDIR)/bin/devices .
 
 e2e-devices: build images kubectl devices test-packages ## Kubernetes' sample device plug-in through restarts, an update and a power cut
