@@ -135,7 +135,7 @@ func (o *observer) glob(host, pattern string) []string {
 func (o *observer) look() ([]judge.Container, []judge.Trace) {
 	traces := o.sample()
 	for _, host := range o.hosts {
-		for _, dir := range slices.Concat(o.glob(host, "*/pods/*"), o.glob(host, "*data/logs/*")) {
+		for _, dir := range slices.Concat(o.glob(host, "*/pods/*"), o.glob(host, "*data/logs/*"), o.glob(host, "*data/kubelet/pods/*")) {
 			if uid := podUID.FindString(dir); uid != "" {
 				traces = append(traces, judge.Trace{UID: uid, Node: host, Path: dir})
 			}

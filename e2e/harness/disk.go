@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/localcluster"
 )
 
@@ -63,6 +64,10 @@ func (d *Disk) create(ctx context.Context, size int64) error {
 
 // move copies what is in the data folder before the disk covers it.
 func (d *Disk) move(ctx context.Context) error {
+	// An agent has mounted its kubelet folder on itself, and does so again at its next start.
+	if err := mounts.Detach(ctx, filepath.Join(d.data, "kubelet")); err != nil {
+		return err
+	}
 	before := d.data + ".before"
 	if err := os.Rename(d.data, before); err != nil {
 		return err
