@@ -27,6 +27,12 @@ vm-upgrade: released images kubectl vm-packages ## three machines go from the ol
 vm-drivers: build images kubectl vm-packages ## two machines with an NFS export that hangs, and a log collector
 	e2e/vm/run.sh drivers
 
+# STEPS='sized failover' selects steps, and STEPS=hold keeps the machines up. SEED=N repeats an order of the CUTS=30 power cuts.
+vm-volumes: build images kubectl vm-packages postgresql ## the classes sized and replicated through each failure, power cuts and PostgreSQL
+	go build -ldflags '-s -w' -o bin/ledger ./e2e/vm/ledger
+	go run ./e2e/vm/postgresimage bin/postgres.tar
+	e2e/vm/run.sh volumes $(STEPS)
+
 VAGRANT_BOX := bin/debian.box
 
 vagrant-packages:

@@ -89,7 +89,7 @@ func chaos(ctx context.Context, s settings) (err error) {
 func copyPrograms(p harness.Programs, cache, folder string) (harness.Programs, error) {
 	own := p
 	own.Holt, own.Images = filepath.Join(folder, "holt"), filepath.Join(folder, "images")
-	spec, err := postgresImage()
+	spec, err := debianimage.Postgres()
 	if err := errors.Join(err, os.MkdirAll(cache, 0o755), os.Mkdir(own.Images, 0o755)); err != nil {
 		return p, err
 	}
