@@ -22,7 +22,7 @@ without custom resources.`,
 				return err
 			}
 			defer c.Close()
-			return gatewayapi.Install(cmd.Context(), c, cmd.OutOrStdout())
+			return gatewayapi.Bundle().Install(cmd.Context(), c, cmd.OutOrStdout())
 		},
 	}
 	kubeconfigFlag(install, &kubeconfig)

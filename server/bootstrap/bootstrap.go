@@ -109,7 +109,7 @@ func (b *Bootstrapper) ensure(ctx context.Context) error {
 		ops = append(ops, op)
 	}
 	if b.cfg.Sites && b.Secrets() != nil {
-		definitions, err := gatewayapi.CreateOps(b.objects.kinds, time.Now())
+		definitions, err := gatewayapi.Bundle().CreateOps(b.objects.kinds, time.Now())
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, c: controllertest.New(t)}
 	f.c.Kinds.Extend(customresources.NewCatalog(f.c.Store, nil).Kinds)
-	ops, err := gatewayapi.CreateOps(f.c.Kinds, time.Now())
+	ops, err := gatewayapi.Bundle().CreateOps(f.c.Kinds, time.Now())
 	f.check(err)
 	_, err = f.c.Propose(t.Context(), ops)
 	f.check(err)

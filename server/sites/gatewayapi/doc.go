@@ -1,8 +1,7 @@
 // Package gatewayapi holds the built-in definitions of the Gateway API, and the GatewayClass holt.
 //
 // The definitions are those of the standard channel of sigs.k8s.io/gateway-api, by The Kubernetes Authors, under
-// definitions/LICENSE. They are embedded as the store keeps them: compressed and established. So a new cluster reads no
-// schema and compiles no rule to create them. After a change of the module's version, regenerate them:
+// definitions/LICENSE. After a change of the module's version, regenerate them:
 //
 //	go test ./server/sites/gatewayapi -rewrite
 package gatewayapi

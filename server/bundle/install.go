@@ -1,4 +1,4 @@
-package gatewayapi
+package bundle
 
 import (
 	"context"
@@ -9,19 +9,16 @@ import (
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
-	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/server/kinds"
 )
 
 // Install creates the missing definitions and the class through the API, and prints a line for each object.
-func Install(ctx context.Context, c *client.Client, out io.Writer) error {
-	all, err := definitions()
+func (b Bundle) Install(ctx context.Context, c *client.Client, out io.Writer) error {
+	all, err := b.Definitions()
 	if err != nil {
 		return err
 	}
@@ -30,12 +27,13 @@ func Install(ctx context.Context, c *client.Client, out io.Writer) error {
 			return err
 		}
 	}
-	classes := schema.GroupVersion(v1.GroupVersion).WithResource("gatewayclasses")
+	class := b.Class()
+	classes := class.GroupVersionKind().GroupVersion().WithResource(b.Plurals[0])
 	_ = wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
-		err = c.Create(ctx, classes, class())
+		err = c.Create(ctx, classes, b.Class())
 		return !apierrors.IsNotFound(err), nil // the definition may not be established yet
 	})
-	return report(out, "gatewayclass/"+gateway.ClassName, err)
+	return report(out, all[0].Spec.Names.Singular+"/"+class.Name, err)
 }
 
 func createDefinition(ctx context.Context, c *client.Client, stored *apiextensionsv1.CustomResourceDefinition) error {
