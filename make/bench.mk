@@ -1,7 +1,7 @@
 # Benchmarks, and the figures in the pages.
 
 # Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
-TABLES ?= cluster cluster-volumes peers-single peers-triple proxy web dns images peers-custom peers-hollow
+TABLES ?= cluster cluster-volumes cluster-sized peers-single peers-triple proxy web dns images peers-custom peers-hollow
 BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
@@ -19,9 +19,11 @@ PEERS_proxy   = haproxy nftables
 PEERS_web     = haproxy nginx nghttp2-client
 PEERS_dns     = dnsperf
 
+PEERS_cluster-sized = fio e2fsprogs
+
 # Everything is built first, so that no compiler runs between the measurements.
 bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns) \
-		$(if $(filter cluster-volumes,$(TABLES)),suite-storage)
+		$(if $(filter cluster-volumes,$(TABLES)),suite-storage) $(if $(filter cluster-sized,$(TABLES)),postgresql)
 	$(call install,$(sort $(foreach table,$(TABLES),$(PEERS_$(table)))))
 	go build -ldflags '-s -w' -o bin/bench/ ./e2e/bench/...
 

@@ -58,17 +58,16 @@ func run(ctx context.Context) (err error) {
 	if err := b.Parse(flag.CommandLine, os.Args[1:]); err != nil {
 		return err
 	}
-	withVolumes := slices.Equal(flag.Args(), []string{"volumes"}) && *only == ""
-	if flag.NArg() > 0 && !withVolumes || *only != "" && !slices.Contains(names, *only) {
-		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | volumes]", strings.Join(names, "|"))
+	other := map[string]func(context.Context) error{"volumes": b.volumes, "sized": b.sized}[flag.Arg(0)]
+	if flag.NArg() > 0 && (other == nil || flag.NArg() > 1 || *only != "") || *only != "" && !slices.Contains(names, *only) {
+		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | volumes | sized]", strings.Join(names, "|"))
 	}
 	if b.programs, err = harness.FindPrograms(); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.down()) }()
-	if withVolumes {
-		b.table.Name = "cluster-volumes"
-		return b.Measure(ctx, b.table, b.volumes)
+	if other != nil {
+		return b.otherTable(ctx, flag.Arg(0), other)
 	}
 	return b.Measure(ctx, b.table, func(ctx context.Context) error {
 		for _, m := range measures {
@@ -81,6 +80,20 @@ func run(ctx context.Context) (err error) {
 		}
 		return nil
 	})
+}
+
+// otherTable measures the table cluster-NAME. Its measure may add images, so it gets a copy of their folder.
+func (b *bench) otherTable(ctx context.Context, name string, measure func(context.Context) error) (err error) {
+	images, err := os.MkdirTemp("", "holt-bench-images-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(images)) }()
+	if err := os.CopyFS(images, os.DirFS(b.programs.Images)); err != nil {
+		return err
+	}
+	b.programs.Images, b.table.Name = images, "cluster-"+name
+	return b.Measure(ctx, b.table, measure)
 }
 
 // rest leaves the cluster alone, for a tenth of the time in a quick run.

@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -24,27 +23,17 @@ const (
 	volumeClass = "bench"
 )
 
-var (
-	claims      = corev1.SchemeGroupVersion.WithResource("persistentvolumeclaims")
-	volumes     = corev1.SchemeGroupVersion.WithResource("persistentvolumes")
-	attachments = storagev1.SchemeGroupVersion.WithResource("volumeattachments")
-)
+var attachments = storagev1.SchemeGroupVersion.WithResource("volumeattachments")
 
 // volumes measures pods and claims with the CSI test driver.
-func (b *bench) volumes(ctx context.Context) (err error) {
+func (b *bench) volumes(ctx context.Context) error {
 	driver := csidriver.Options{Program: filepath.Join(os.Getenv(suiteEnv), "csi"), Sidecars: os.Getenv(suiteEnv)}
 	if driver.Sidecars == "" {
 		return fmt.Errorf("%s is not set; run: make bench TABLES=cluster-volumes", suiteEnv)
 	}
-	images, err := os.MkdirTemp("", "holt-bench-volumes-")
-	if err != nil {
+	if err := driver.Pack(b.programs.Images); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(images)) }()
-	if err := errors.Join(os.CopyFS(images, os.DirFS(b.programs.Images)), driver.Pack(images)); err != nil {
-		return err
-	}
-	b.programs.Images = images
 	if err := b.startWith(ctx, driver); err != nil {
 		return err
 	}
@@ -73,7 +62,7 @@ func (b *bench) startWith(ctx context.Context, driver csidriver.Options) error {
 
 // podsWithVolumes starts one pod after the other. The first turn formats the bound claim's volume, and does not count.
 func (b *bench) podsWithVolumes(ctx context.Context) error {
-	if err := b.cluster.API.Create(ctx, claims, claim("kept")); err != nil {
+	if err := b.cluster.API.Create(ctx, harness.Claims, claim("kept")); err != nil {
 		return err
 	}
 	for turn := range 2*b.Rounds + 1 {
@@ -114,7 +103,9 @@ func (b *bench) manyClaims(ctx context.Context, round int) error {
 		do       func(context.Context, int) error
 		is       func(event) bool
 	}{
-		{"%d claims, from create to Bound", claims, func(ctx context.Context, i int) error { return api.Create(ctx, claims, claim(name(i))) }, bound},
+		{"%d claims, from create to Bound", harness.Claims, func(ctx context.Context, i int) error {
+			return api.Create(ctx, harness.Claims, claim(name(i)))
+		}, bound},
 		{"%d pods with these claims, from create to Running", harness.PodsKind, func(ctx context.Context, i int) error {
 			return api.Create(ctx, harness.PodsKind, withVolume(name(i), claimed(name(i))))
 		}, running},
@@ -129,10 +120,10 @@ func (b *bench) manyClaims(ctx context.Context, round int) error {
 	if err := b.awaitNone(ctx, attachments); err != nil {
 		return err
 	}
-	if _, err := b.each(ctx, claims, remove(claims), deleted); err != nil {
+	if _, err := b.each(ctx, harness.Claims, remove(harness.Claims), deleted); err != nil {
 		return err
 	}
-	return b.awaitNone(ctx, volumes)
+	return b.awaitNone(ctx, harness.Volumes)
 }
 
 // awaitNone waits until a cluster-wide resource has no objects.
@@ -149,14 +140,9 @@ func (b *bench) awaitNone(ctx context.Context, r schema.GroupVersionResource) er
 }
 
 func claim(name string) *corev1.PersistentVolumeClaim {
-	return &corev1.PersistentVolumeClaim{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaim"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, Labels: map[string]string{burstLabel: ""}},
-		Spec: corev1.PersistentVolumeClaimSpec{
-			StorageClassName: new(volumeClass), AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
-			Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("16Mi")}},
-		},
-	}
+	c := harness.Claim(name, volumeClass, "16Mi")
+	c.Labels = map[string]string{burstLabel: ""}
+	return c
 }
 
 func claimed(name string) corev1.VolumeSource {
