@@ -1,0 +1,69 @@
+package loop
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const backingFile = "loop/backing_file"
+
+// Find returns the device that Attach has made of a file. It is empty if the file has no device, or does not exist.
+// Only a file with a device costs a search.
+func Find(path string) (device string, err error) {
+	file, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_GETLK, &lock); err != nil || lock.Type == unix.F_UNLCK {
+		return "", err
+	}
+	return search(file)
+}
+
+// search finds the device of a locked file. The kernel's path of the file may be from another mount namespace. So the
+// last two names select the candidates, and the inode decides.
+func search(file *os.File) (string, error) {
+	var stat unix.Stat_t
+	path, err := filepath.EvalSymlinks(file.Name())
+	if err = errors.Join(err, unix.Fstat(int(file.Fd()), &stat)); err != nil {
+		return "", err
+	}
+	tail := filepath.Join("/", filepath.Base(filepath.Dir(path)), filepath.Base(path))
+	for device, name := range attached() {
+		var info *unix.LoopInfo64
+		status := func(fd int) (err error) { info, err = unix.IoctlLoopGetStatus64(fd); return err }
+		if strings.HasSuffix(name, tail) && withDevice(device, 0, status) == nil && info.Device == stat.Dev && info.Inode == stat.Ino {
+			return device, nil
+		}
+	}
+	return "", fmt.Errorf("another program has locked %s", path)
+}
+
+// attached yields each loop device of the machine that has a file, with the file's path.
+func attached() iter.Seq2[string, string] {
+	return func(yield func(device, file string) bool) {
+		entries, _ := os.ReadDir(sysBlock)
+		for _, e := range entries {
+			if file := attribute(e.Name(), backingFile); file != "" && !yield("/dev/"+e.Name(), file) {
+				return
+			}
+		}
+	}
+}
+
+// attribute reads a device's file in sysfs. It is empty if the device has no such file.
+func attribute(device, name string) string {
+	text, _ := os.ReadFile(filepath.Join(sysBlock, filepath.Base(device), name))
+	return strings.TrimSuffix(string(text), "\n")
+}

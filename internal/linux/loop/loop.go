@@ -1,0 +1,189 @@
+package loop
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	control  = "/dev/loop-control"
+	sysBlock = "/sys/block"
+	// sectorSize is the same on all machines, so that each of them can read a file's content.
+	sectorSize = 512
+	// patience is how long a device may stay busy. udev opens each changed device, and the kernel ends mount namespaces late.
+	patience = 2 * time.Second
+)
+
+// Check returns an error if this machine cannot make loop devices.
+func Check() error {
+	f, err := os.OpenFile(control, os.O_RDWR, 0)
+	if err != nil {
+		return fmt.Errorf("%w; run modprobe loop", err)
+	}
+	if err := unix.Access(sysBlock, unix.W_OK); err != nil {
+		return errors.Join(fmt.Errorf("%s: %w; loop devices need a writable /sys", sysBlock, err), f.Close())
+	}
+	return f.Close()
+}
+
+// Attach returns the device of a file, such as /dev/loop8. It makes the device if the file has none.
+func Attach(path string) (device string, err error) {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	switch err = unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err {
+	case nil:
+		device, err = configure(file)
+	case unix.EAGAIN:
+		if device, err = search(file); err == nil {
+			err = withDevice(device, 0, cancelDetach)
+		}
+	}
+	if err == nil {
+		err = refuseDiscards(device)
+	}
+	if err != nil {
+		return "", fmt.Errorf("attach %s to a loop device: %w", path, err)
+	}
+	return device, nil
+}
+
+func configure(file *os.File) (device string, err error) {
+	config := unix.LoopConfig{Fd: uint32(file.Fd()), Size: sectorSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_DIRECT_IO}}
+	err = whileBusy(func() error { // another program may take the new device first
+		number, err := request(unix.LOOP_CTL_ADD, -1)
+		if err != nil {
+			return err
+		}
+		device = "/dev/loop" + strconv.Itoa(number)
+		if err = withDevice(device, 0, func(fd int) error { return unix.IoctlLoopConfigure(fd, &config) }); err != nil {
+			_, _ = request(unix.LOOP_CTL_REMOVE, number) // fails if the device has another user
+		}
+		return err
+	})
+	return device, err
+}
+
+// cancelDetach keeps a device that an unfinished Detach has marked for removal at its last close.
+func cancelDetach(fd int) error {
+	info, err := unix.IoctlLoopGetStatus64(fd)
+	if err != nil || info.Flags&unix.LO_FLAGS_AUTOCLEAR == 0 {
+		return err
+	}
+	info.Flags &^= unix.LO_FLAGS_AUTOCLEAR
+	return unix.IoctlLoopSetStatus64(fd, info)
+}
+
+// refuseDiscards writes only if it must, because the write waits for all requests of the device.
+func refuseDiscards(device string) error {
+	const limit = "queue/discard_max_bytes"
+	if attribute(device, limit) == "0" {
+		return nil
+	}
+	return os.WriteFile(filepath.Join(sysBlock, filepath.Base(device), limit), []byte("0"), 0)
+}
+
+// Resize gives a device the present size of its file.
+func Resize(device string) error {
+	return withDevice(device, 0, func(fd int) error { return unix.IoctlSetInt(fd, unix.LOOP_SET_CAPACITY, 0) })
+}
+
+// Detach removes the device of a file, if it has one. It fails with EBUSY while the device is mounted or open.
+func Detach(path string) error {
+	device, err := Find(path)
+	if device == "" {
+		return err
+	}
+	return remove(device)
+}
+
+// DetachBelow removes the devices of all files below a folder, also of deleted files.
+func DetachBelow(dir string) error {
+	if real, err := filepath.EvalSymlinks(dir); err == nil {
+		dir = real
+	}
+	var errs []error
+	for device, file := range attached() {
+		if strings.HasPrefix(file, filepath.Clean(dir)+"/") {
+			errs = append(errs, remove(device))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func remove(device string) error {
+	file := attribute(device, backingFile)
+	err := whileBusy(func() error {
+		return withDevice(device, unix.O_EXCL, func(fd int) error { return unix.IoctlSetInt(fd, unix.LOOP_CLR_FD, 0) })
+	})
+	if err == nil {
+		err = whileBusy(func() error { // the kernel detaches the file at the device's last close
+			if attribute(device, backingFile) == file {
+				return unix.EBUSY
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("detach %s from %s: %w", file, device, err)
+	}
+	number, _ := strconv.Atoi(strings.TrimPrefix(device, "/dev/loop"))
+	_ = whileBusy(func() error { // a device that stays is free, and harms no data
+		if attribute(device, backingFile) != "" {
+			return nil // another program has taken it
+		}
+		_, err := request(unix.LOOP_CTL_REMOVE, number)
+		return err
+	})
+	return nil
+}
+
+func whileBusy(try func() error) error {
+	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+		if err := try(); !errors.Is(err, unix.EBUSY) || time.Now().After(end) {
+			return err
+		}
+	}
+}
+
+func request(what uintptr, number int) (int, error) {
+	f, err := os.OpenFile(control, os.O_RDWR, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	result, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), what, uintptr(number))
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(result), nil
+}
+
+// withDevice opens a device for f. It makes a missing device file, because a container's /dev gets none from the kernel.
+func withDevice(device string, flags int, f func(fd int) error) error {
+	if _, err := os.Stat(device); errors.Is(err, fs.ErrNotExist) {
+		var major, minor uint32
+		if _, err := fmt.Sscanf(attribute(device, "dev"), "%d:%d", &major, &minor); err != nil {
+			return fmt.Errorf("%s is not in %s", device, sysBlock)
+		}
+		if err := unix.Mknod(device, unix.S_IFBLK|0o600, int(unix.Mkdev(major, minor))); err != nil && err != unix.EEXIST {
+			return fmt.Errorf("mknod %s: %w", device, err)
+		}
+	}
+	file, err := os.OpenFile(device, os.O_RDWR|flags, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return f(int(file.Fd()))
+}
