@@ -1,0 +1,254 @@
+package volumearchive
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const accessACL, defaultACL = "system.posix_acl_access", "system.posix_acl_default"
+
+// ExtractFolder fills an empty folder that nothing else uses, and syncs it. It reads the content of Holt's own archive back,
+// and compares it. After an error the caller removes the folder.
+func (r *Reader) ExtractFolder(ctx context.Context, dir string) error {
+	if r.Block() {
+		return errors.New("the archive holds a Block volume, and the volume has volumeMode Filesystem")
+	}
+	root, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	x := &extractor{root: root, sent: newDigest()}
+	err = r.each(func(h *tar.Header, content io.Reader) error { return x.entry(ctx, h, content) })
+	if err := errors.Join(err, x.leave()); err != nil {
+		return err
+	}
+	if err := unix.Syncfs(int(root.Fd())); err != nil || !r.Hashed() {
+		return err
+	}
+	stored := newDigest()
+	err = walk(dir, func(h *tar.Header, content *os.File) error {
+		stored.header(h)
+		return stored.readBack(ctx, content, h.Size)
+	})
+	if err != nil {
+		return err
+	}
+	return x.sent.compare(stored)
+}
+
+type extractor struct {
+	root *os.File
+	sent digest
+	// parent is the open folder of the last entry. Its time is restored when an entry of another folder follows.
+	parent     *os.File
+	parentPath []string
+	parentTime unix.Timespec
+}
+
+// split returns the folders that lead to an entry, and its name there. The root is "." in itself.
+func split(path string) (folders []string, name string, err error) {
+	parts := slices.DeleteFunc(strings.Split(path, "/"), func(part string) bool { return part == "" || part == "." })
+	if slices.Contains(parts, "..") {
+		return nil, "", errors.New("a name with .. could lead out of the volume")
+	}
+	if len(parts) == 0 {
+		return nil, ".", nil
+	}
+	return parts[:len(parts)-1], parts[len(parts)-1], nil
+}
+
+// open opens a folder, and makes the folders that the archive has not listed.
+func (x *extractor) open(folders []string) (*os.File, error) {
+	at, err := openAt(x.root, ".", unix.O_DIRECTORY)
+	for _, name := range folders {
+		if err != nil {
+			break
+		}
+		above := at
+		if at, err = openAt(above, name, unix.O_DIRECTORY); errors.Is(err, unix.ENOENT) {
+			if err = unix.Mkdirat(int(above.Fd()), name, 0o755); err == nil {
+				at, err = openAt(above, name, unix.O_DIRECTORY)
+			}
+		}
+		above.Close()
+	}
+	if errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
+		return nil, errors.New("its path leads through a link or a file")
+	}
+	return at, err
+}
+
+func (x *extractor) enter(folders []string) (err error) {
+	if x.parent != nil && slices.Equal(folders, x.parentPath) {
+		return nil
+	}
+	if err := x.leave(); err != nil {
+		return err
+	}
+	if x.parent, err = x.open(folders); err != nil {
+		return err
+	}
+	var st unix.Stat_t
+	err = unix.Fstat(int(x.parent.Fd()), &st)
+	x.parentPath, x.parentTime = folders, st.Mtim
+	return err
+}
+
+func (x *extractor) leave() error {
+	parent := x.parent
+	if x.parent = nil; parent == nil {
+		return nil
+	}
+	defer parent.Close()
+	return setTime(parent, ".", x.parentTime)
+}
+
+func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader) error {
+	folders, name, err := split(h.Name)
+	if err != nil {
+		return err
+	}
+	if err := x.enter(folders); err != nil {
+		return err
+	}
+	x.sent.header(h)
+	err = x.create(ctx, h, name, content)
+	if errors.Is(err, unix.EEXIST) { // as for tar, the later entry wins
+		if err = unix.Unlinkat(int(x.parent.Fd()), name, 0); err == nil {
+			err = x.create(ctx, h, name, content)
+		} else if errors.Is(err, unix.EISDIR) && h.Typeflag == tar.TypeDir {
+			err = nil
+		}
+	}
+	if err != nil || h.Typeflag == tar.TypeLink {
+		return err
+	}
+	if err := setMetadata(x.parent, name, h); err != nil {
+		return err
+	}
+	mtime, err := unix.TimeToTimespec(h.ModTime)
+	if err != nil {
+		return err
+	}
+	if name == "." {
+		x.parentTime = mtime
+	}
+	return errors.Join(setTime(x.parent, name, mtime), ctx.Err())
+}
+
+func (x *extractor) create(ctx context.Context, h *tar.Header, name string, content io.Reader) error {
+	parent, device := int(x.parent.Fd()), int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor)))
+	switch h.Typeflag {
+	case tar.TypeReg, tar.TypeGNUSparse:
+		return x.file(ctx, h, name, content)
+	case tar.TypeDir:
+		return unix.Mkdirat(parent, name, 0o700)
+	case tar.TypeSymlink:
+		return unix.Symlinkat(h.Linkname, parent, name)
+	case tar.TypeLink:
+		return x.link(h.Linkname, name)
+	case tar.TypeChar:
+		return unix.Mknodat(parent, name, unix.S_IFCHR, device)
+	case tar.TypeBlock:
+		return unix.Mknodat(parent, name, unix.S_IFBLK, device)
+	case tar.TypeFifo:
+		return unix.Mknodat(parent, name, unix.S_IFIFO, 0)
+	}
+	return fmt.Errorf("tar's entry type %q is not supported; make a whole archive in one file", h.Typeflag)
+}
+
+func (x *extractor) link(target, name string) error {
+	folders, first, err := split(target)
+	if err != nil {
+		return err
+	}
+	from, err := x.open(folders)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if slices.Equal(folders, x.parentPath) && first == name { // tar writes this for a file that it was given twice
+		return nil
+	}
+	if err := unix.Linkat(int(from.Fd()), first, int(x.parent.Fd()), name, 0); err != nil {
+		return fmt.Errorf("hard link to %q: %w", target, err)
+	}
+	return nil
+}
+
+// file leaves holes only in a sparse file, because a database writes zeros to reserve room.
+func (x *extractor) file(ctx context.Context, h *tar.Header, name string, content io.Reader) error {
+	f, err := openAt(x.parent, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
+	if err != nil {
+		return err
+	}
+	sparse := h.Typeflag == tar.TypeGNUSparse || h.PAXRecords["GNU.sparse.major"] != "" || h.PAXRecords["GNU.sparse.size"] != ""
+	if err := f.Truncate(h.Size); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	err = x.sent.content(ctx, content, h.Size, func(chunk []byte, offset int64) error {
+		unit := len(chunk)
+		if sparse && !isZero(chunk) {
+			unit = pageSize
+		}
+		for part := range slices.Chunk(chunk, unit) {
+			if !sparse || !isZero(part) {
+				if _, err := f.WriteAt(part, offset); err != nil {
+					return err
+				}
+			}
+			offset += int64(len(part))
+		}
+		return nil
+	})
+	return errors.Join(err, f.Close())
+}
+
+// setMetadata sets the owner first, because that clears the setuid bit and the capabilities.
+func setMetadata(parent *os.File, name string, h *tar.Header) error {
+	if uint64(h.Uid) >= math.MaxUint32 || uint64(h.Gid) >= math.MaxUint32 {
+		return fmt.Errorf("the owner %d:%d is out of range", h.Uid, h.Gid)
+	}
+	if err := unix.Fchownat(int(parent.Fd()), name, h.Uid, h.Gid, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return err
+	}
+	path := pathAt(parent, name)
+	if h.Typeflag != tar.TypeSymlink {
+		for _, inherited := range []string{accessACL, defaultACL} {
+			_ = unix.Lremovexattr(path, inherited) // most files have no ACL
+		}
+		if err := unix.Fchmodat(int(parent.Fd()), name, uint32(h.Mode&0o7777), 0); err != nil {
+			return err
+		}
+	}
+	for text, binary := range map[string]string{"SCHILY.acl.access": accessACL, "SCHILY.acl.default": defaultACL} {
+		if h.PAXRecords[text] != "" && h.PAXRecords[xattrRecord+accessACL]+h.PAXRecords[xattrRecord+defaultACL] == "" {
+			return fmt.Errorf("its ACL is text, whose names depend on a machine; make the archive with tar --xattrs, which stores %s", binary)
+		}
+	}
+	for key, value := range h.PAXRecords {
+		attribute, ok := strings.CutPrefix(key, xattrRecord)
+		if !ok || attribute == selinuxLabel {
+			continue
+		}
+		attribute = strings.ReplaceAll(strings.ReplaceAll(attribute, "%3D", "="), "%25", "%")
+		if err := unix.Lsetxattr(path, attribute, []byte(value), 0); err != nil {
+			return fmt.Errorf("attribute %s: %w", attribute, err)
+		}
+	}
+	return nil
+}
+
+func setTime(parent *os.File, name string, mtime unix.Timespec) error {
+	return unix.UtimesNanoAt(int(parent.Fd()), name, []unix.Timespec{{Nsec: unix.UTIME_OMIT}, mtime}, unix.AT_SYMLINK_NOFOLLOW)
+}

@@ -1,0 +1,91 @@
+package volumearchive
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+)
+
+// WriteImage writes the archive of a block device or a disk image.
+func WriteImage(w io.Writer, image *os.File) error {
+	size, err := image.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	out := newWriter(w, imageFormat)
+	if err := out.entry(&tar.Header{Name: "volume.img", Typeflag: tar.TypeReg, Mode: 0o600, Size: size, ModTime: time.Now()}, image); err != nil {
+		return err
+	}
+	return out.close()
+}
+
+// ExtractImage overwrites a block device or a disk image, syncs it, and reads it back. Room beyond the archive's image
+// becomes zeros. After an error the content is undefined.
+func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
+	if !r.Block() {
+		return errors.New("the archive holds files, and the volume has volumeMode Block")
+	}
+	room, err := image.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	sent, stored, old := newDigest(), newDigest(), make([]byte, bufferSize)
+	store := func(chunk []byte, offset int64) error { // an unwritten part of a preallocated image stays unwritten
+		if _, err := image.ReadAt(old[:len(chunk)], offset); err != nil || bytes.Equal(old[:len(chunk)], chunk) {
+			return err
+		}
+		_, err := image.WriteAt(chunk, offset)
+		return err
+	}
+	entries := 0
+	err = r.each(func(h *tar.Header, content io.Reader) error {
+		if entries++; h.Size > room {
+			return fmt.Errorf("it has %d bytes, and the volume only %d; raise the claim's request", h.Size, room)
+		}
+		return sent.content(ctx, io.MultiReader(content, zeros{}), room, store)
+	})
+	if err != nil {
+		return err
+	}
+	if entries != 1 {
+		return damaged(fmt.Errorf("it has %d images", entries))
+	}
+	if err := image.Sync(); err != nil {
+		return err
+	}
+	if err := stored.readBack(ctx, image, room); err != nil {
+		return err
+	}
+	return sent.compare(stored)
+}
+
+// Blank reports whether a block device has only zeros.
+func Blank(ctx context.Context, image *os.File) (bool, error) {
+	size, err := image.Seek(0, io.SeekEnd)
+	if err != nil {
+		return false, err
+	}
+	hasData := errors.New("data")
+	err = newDigest().content(ctx, io.NewSectionReader(image, 0, size), size, func(chunk []byte, _ int64) error {
+		if !isZero(chunk) {
+			return hasData
+		}
+		return nil
+	})
+	if err == hasData {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
+}

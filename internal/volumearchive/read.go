@@ -1,0 +1,153 @@
+package volumearchive
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"strings"
+)
+
+// ErrDamaged is the cause of each error about the archive's bytes.
+var ErrDamaged = errors.New("the archive is cut or damaged")
+
+// Reader reads one archive.
+type Reader struct {
+	format string // empty for a plain tar file
+	in     *hashingReader
+	tar    *tar.Reader
+	first  *tar.Header // read ahead by NewReader
+}
+
+type hashingReader struct {
+	io.Reader
+	hash   hash.Hash
+	offset int64
+}
+
+func (r *hashingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.hash.Write(p[:n])
+	r.offset += int64(n)
+	return n, err
+}
+
+// NewReader reads the first header.
+func NewReader(in io.Reader) (*Reader, error) {
+	plain, err := uncompressed(bufio.NewReaderSize(in, bufferSize))
+	if err != nil {
+		return nil, err
+	}
+	r := &Reader{in: &hashingReader{Reader: plain, hash: sha256.New()}}
+	r.tar = tar.NewReader(r.in)
+	if r.first, err = r.tar.Next(); err == io.EOF {
+		return nil, errors.New("the archive is empty")
+	} else if err != nil {
+		return nil, fmt.Errorf("the input is no tar archive: %w", err)
+	}
+	if comment := r.first.PAXRecords["comment"]; r.first.Typeflag == tar.TypeXGlobalHeader && strings.HasPrefix(comment, formatPrefix) {
+		if r.format = comment; comment != folderFormat && comment != imageFormat {
+			return nil, fmt.Errorf("the archive has the format %q, which needs a later Holt", comment)
+		}
+	}
+	return r, nil
+}
+
+func uncompressed(in *bufio.Reader) (io.Reader, error) {
+	head, _ := in.Peek(blockSize) // the next read returns the error
+	if len(head) == blockSize && string(head[257:262]) == "ustar" {
+		return in, nil
+	}
+	for magic, program := range map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ": "xz", "BZh": "bzip2", "PK\x03\x04": "zip"} {
+		if bytes.HasPrefix(head, []byte(magic)) {
+			return nil, fmt.Errorf("the archive is compressed by %s; give a tar file, plain or compressed by gzip", program)
+		}
+	}
+	if !bytes.HasPrefix(head, []byte("\x1f\x8b")) {
+		return in, nil
+	}
+	plain, err := gzip.NewReader(in)
+	return plain, damaged(err)
+}
+
+// Block reports whether the archive holds a volume with volumeMode Block.
+func (r *Reader) Block() bool { return r.format == imageFormat }
+
+// Hashed reports whether the archive is Holt's. A plain tar file has no hash.
+func (r *Reader) Hashed() bool { return r.format != "" }
+
+// Verify reads the archive to its end, and writes nothing.
+func (r *Reader) Verify() error {
+	return r.each(func(*tar.Header, io.Reader) error { return nil })
+}
+
+// each visits the entries, and checks the archive's end.
+func (r *Reader) each(visit func(*tar.Header, io.Reader) error) error {
+	for h := r.first; ; {
+		if h.Typeflag != tar.TypeXGlobalHeader {
+			if err := visit(h, content{r.tar}); err != nil {
+				return fmt.Errorf("%q: %w", h.Name, err)
+			}
+		}
+		_, err := io.Copy(io.Discard, content{r.tar})
+		if err != nil {
+			return err
+		}
+		before := r.in.offset
+		if h, err = r.tar.Next(); err == io.EOF {
+			return r.checkEnd(before)
+		} else if err != nil {
+			return damaged(err)
+		}
+	}
+}
+
+// checkEnd is stricter than archive/tar, which accepts a file that was cut between two entries.
+func (r *Reader) checkEnd(lastEntry int64) error {
+	if r.in.offset != lastEntry+padding(lastEntry)+2*blockSize {
+		return damaged(io.ErrUnexpectedEOF)
+	}
+	want, block := hashBlock(r.in.hash), make([]byte, blockSize)
+	for verified := false; ; {
+		n, err := io.ReadFull(r.in, block)
+		switch {
+		case !verified && bytes.Equal(block[:n], want):
+			verified = true
+		case bytes.HasPrefix(block[:n], []byte(hashPrefix)):
+			return damaged(errors.New("its hash does not match its content"))
+		case !isZero(block[:n]):
+			return damaged(errors.New("data follows its end"))
+		}
+		switch {
+		case err == io.EOF && r.Hashed() && !verified:
+			return damaged(errors.New("its hash is missing"))
+		case err == io.EOF:
+			return nil
+		case err != nil: // a part of a block too
+			return damaged(err)
+		}
+	}
+}
+
+// content tells the errors of reading an entry from the errors of storing it.
+type content struct{ io.Reader }
+
+func (c content) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	if err != io.EOF {
+		err = damaged(err)
+	}
+	return n, err
+}
+
+func damaged(cause error) error {
+	if cause == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrDamaged, cause)
+}

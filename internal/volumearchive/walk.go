@@ -1,0 +1,150 @@
+package volumearchive
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	xattrRecord = "SCHILY.xattr."
+	// maxXattr is Linux's limit of a value, and of the list of names.
+	maxXattr = 64 << 10
+	// selinuxLabel belongs to the node's policy.
+	selinuxLabel = "security.selinux"
+)
+
+var fileTypes = map[uint32]byte{unix.S_IFREG: tar.TypeReg, unix.S_IFDIR: tar.TypeDir, unix.S_IFLNK: tar.TypeSymlink,
+	unix.S_IFCHR: tar.TypeChar, unix.S_IFBLK: tar.TypeBlock, unix.S_IFIFO: tar.TypeFifo}
+
+type walker struct {
+	visit  func(*tar.Header, *os.File) error
+	linked map[[2]uint64]string // the first name of each file that has several, by device and inode
+	buf    []byte
+}
+
+// walk visits a folder and its content in the order of the names. Only a regular file comes with its content.
+func walk(dir string, visit func(*tar.Header, *os.File) error) error {
+	root, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	w := walker{visit, map[[2]uint64]string{}, make([]byte, maxXattr)}
+	return w.entry(root, ".", ".")
+}
+
+func (w walker) entry(parent *os.File, name, path string) error {
+	h, err := w.header(parent, name, path)
+	if err != nil {
+		return fmt.Errorf("%q: %w", path, err)
+	}
+	if h == nil {
+		return nil
+	}
+	if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir {
+		return w.visit(h, nil)
+	}
+	f, err := openAt(parent, name, unix.O_RDONLY|unix.O_NONBLOCK)
+	if err != nil {
+		return fmt.Errorf("%q: %w", path, err)
+	}
+	defer f.Close()
+	if h.Typeflag == tar.TypeReg {
+		return w.visit(h, f)
+	}
+	if err := w.visit(h, nil); err != nil {
+		return err
+	}
+	names, err := f.Readdirnames(0)
+	if err != nil {
+		return fmt.Errorf("%q: %w", path, err)
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		if err := w.entry(f, name, path+"/"+name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// header returns nil for a socket.
+func (w walker) header(parent *os.File, name, path string) (*tar.Header, error) {
+	var st unix.Statx_t
+	if err := unix.Statx(int(parent.Fd()), name, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BASIC_STATS, &st); err != nil {
+		return nil, err
+	}
+	if name != "." && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
+		return nil, errors.New("another file system is mounted there; unmount it")
+	}
+	kind, ok := fileTypes[uint32(st.Mode)&unix.S_IFMT]
+	if !ok {
+		return nil, nil
+	}
+	h := &tar.Header{Name: path, Typeflag: kind, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid),
+		ModTime: time.Unix(st.Mtime.Sec, int64(st.Mtime.Nsec)), Devmajor: int64(st.Rdev_major), Devminor: int64(st.Rdev_minor)}
+	if kind != tar.TypeDir && st.Nlink > 1 {
+		id := [2]uint64{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}
+		if first, seen := w.linked[id]; seen {
+			h.Typeflag, h.Linkname = tar.TypeLink, first
+			return h, nil
+		}
+		w.linked[id] = path
+	}
+	switch kind {
+	case tar.TypeReg:
+		h.Size = int64(st.Size)
+	case tar.TypeDir:
+		h.Name += "/"
+	case tar.TypeSymlink:
+		n, err := unix.Readlinkat(int(parent.Fd()), name, w.buf)
+		if err != nil {
+			return nil, err
+		}
+		h.Linkname = string(w.buf[:n])
+	}
+	return h, w.readXattrs(h, pathAt(parent, name))
+}
+
+func (w walker) readXattrs(h *tar.Header, path string) error {
+	n, err := unix.Llistxattr(path, w.buf)
+	if errors.Is(err, unix.ENOTSUP) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	h.PAXRecords = map[string]string{}
+	for name := range strings.SplitSeq(string(w.buf[:n]), "\x00") {
+		if name == "" || name == selinuxLabel {
+			continue
+		}
+		n, err := unix.Lgetxattr(path, name, w.buf)
+		if err != nil {
+			return fmt.Errorf("attribute %s: %w", name, err)
+		}
+		// A key ends at "=", so GNU tar escapes that sign.
+		h.PAXRecords[xattrRecord+strings.ReplaceAll(strings.ReplaceAll(name, "%", "%25"), "=", "%3D")] = string(w.buf[:n])
+	}
+	return nil
+}
+
+// openAt opens one name in a folder, and fails for a link.
+func openAt(parent *os.File, name string, flags int) (*os.File, error) {
+	fd, err := unix.Openat(int(parent.Fd()), name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), name), nil
+}
+
+// pathAt is for the calls on attributes, which take no descriptor of a folder.
+func pathAt(parent *os.File, name string) string {
+	return fmt.Sprintf("/proc/self/fd/%d/%s", parent.Fd(), name)
+}
