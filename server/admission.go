@@ -66,6 +66,7 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 			standards.Step,
 			admission.OneDefaultPriority(),
 			admission.ClaimResize(),
+			admission.NodeRemoval,
 			admission.ACMESettings(),
 			admission.ServiceCIDRs(cfg.clusterCIDRs(), balancerRanges(cfg.LoadBalancerRanges), cfg.Bind, cfg.VirtualIP),
 			admission.LoadBalancerRanges(cfg.clusterCIDRs()),

@@ -9,8 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
-// restrictedVolume lets a node say of a volume that is its folder that it was made, or that it has done with it, and
-// nothing else.
+// restrictedVolume lets a node say of a volume that is its folder that it was made, or that it has done with it.
+// The node may also begin and cancel a move of that folder.
 func restrictedVolume(node string, a *Attributes) string {
 	old, had := a.Old.(*corev1.PersistentVolume)
 	next, has := a.Object.(*corev1.PersistentVolume)
@@ -21,6 +21,13 @@ func restrictedVolume(node string, a *Attributes) string {
 	masked.ManagedFields, masked.ResourceVersion = old.ManagedFields, old.ResourceVersion // a conflict is for the store to find
 	if masked.Annotations != nil && old.Annotations[localvolume.MadeAnnotation] == "" {
 		delete(masked.Annotations, localvolume.MadeAnnotation)
+	}
+	if m := localvolume.MoveOf(next); m.From == node && m != localvolume.MoveOf(old) {
+		if last, moved := old.Annotations[localvolume.MoveAnnotation]; moved {
+			masked.Annotations[localvolume.MoveAnnotation] = last
+		} else {
+			delete(masked.Annotations, localvolume.MoveAnnotation)
+		}
 	}
 	if done := slices.DeleteFunc(slices.Clone(old.Finalizers), func(f string) bool { return f == localvolume.Finalizer }); old.DeletionTimestamp != nil &&
 		slices.Equal(done, next.Finalizers) {

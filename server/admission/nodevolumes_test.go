@@ -32,6 +32,11 @@ func TestANodeSaysOfItsVolumesOnlyWhatHasBecomeOfThem(t *testing.T) {
 		pv.Finalizers = []string{admission.VolumeProtection, localvolume.Finalizer}
 	}
 	made := func(pv *corev1.PersistentVolume) { pv.Annotations[localvolume.MadeAnnotation] = "true" }
+	move := func(from string, active bool) func(*corev1.PersistentVolume) {
+		return func(pv *corev1.PersistentVolume) {
+			*pv = *localvolume.WithMove(pv, localvolume.Move{ID: "1", From: from, To: "n2", Active: active})
+		}
+	}
 	for name, c := range map[string]struct {
 		op       admission.Operation
 		sub      string
@@ -41,6 +46,10 @@ func TestANodeSaysOfItsVolumesOnlyWhatHasBecomeOfThem(t *testing.T) {
 	}{
 		"made":                 {admission.Update, "", folderOf("n1", made), folderOf("n1"), true},
 		"done":                 {admission.Update, "", folderOf("n1", going, free), folderOf("n1", going), true},
+		"move begun":           {admission.Update, "", folderOf("n1", move("n1", true)), folderOf("n1"), true},
+		"move cancelled":       {admission.Update, "", folderOf("n1", move("n1", false)), folderOf("n1", move("n1", true)), true},
+		"move from elsewhere":  {admission.Update, "", folderOf("n1", move("n3", true)), folderOf("n1"), false},
+		"move switched":        {admission.Update, "", localvolume.Moved(folderOf("n1", move("n1", true)), "/data"), folderOf("n1", move("n1", true)), false},
 		"not made after all":   {admission.Update, "", folderOf("n1"), folderOf("n1", made), false},
 		"done too early":       {admission.Update, "", folderOf("n1", free), folderOf("n1"), false},
 		"unprotected":          {admission.Update, "", folderOf("n1", going, free), folderOf("n1", going, protected), false},

@@ -26,7 +26,7 @@ func (z *Authorizer) ownVolume(node string, a Attributes) (bool, string) {
 		return true, "" // let the API say that it is not there
 	}
 	pv := o.Value.(*corev1.PersistentVolume)
-	if localvolume.NodeOf(pv) == node {
+	if m := localvolume.MoveOf(pv); localvolume.NodeOf(pv) == node || a.Verb == "get" && (m.From == node || m.To == node) {
 		return true, ""
 	}
 	ref := pv.Spec.ClaimRef

@@ -1,6 +1,7 @@
 package kinds
 
 import (
+	"path"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -123,6 +124,9 @@ func defaultPersistentVolume(obj fsm.Value) {
 func validatePersistentVolumeUpdate(obj, before fsm.Value) field.ErrorList {
 	v, old := obj.(*corev1.PersistentVolume), before.(*corev1.PersistentVolume)
 	var errs field.ErrorList
+	if m := localvolume.MoveOf(old); m.Active && localvolume.NodeOf(v) == m.To { // the end of holt volume move
+		old = localvolume.Moved(old, path.Dir(v.Spec.Local.Path))
+	}
 	source := v.Spec.PersistentVolumeSource
 	if had, has := old.Spec.CSI, source.CSI; had != nil && has != nil && had.ControllerExpandSecretRef == nil {
 		driver := *has // that secret may be added later

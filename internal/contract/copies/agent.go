@@ -15,12 +15,12 @@ func (v *VolumeCopies) Removable(node string) bool {
 }
 
 // CheckAgentWrite returns an error unless the agent of a node may change the record old to the Spec next.
-// An agent reports on its own copy, removes that copy, or makes one change of mirror.go.
+// An agent reports on its own copy, removes that copy, cancels a move, or makes one change of mirror.go.
 func CheckAgentWrite(old *VolumeCopies, next *Spec, node string) error {
 	if old.Spec.On(node) == nil {
 		return errors.New("the node has no copy of the volume")
 	}
-	changes := []func(*Spec, string) bool{func(*Spec, string) bool { return true }}
+	changes := []func(*Spec, string) bool{func(*Spec, string) bool { return true }, (*Spec).CancelMove}
 	if old.Spec.Mirror != nil {
 		changes = append(changes, (*Spec).FencePeer, (*Spec).ConfirmPeer, (*Spec).Join)
 	}

@@ -148,9 +148,7 @@ func folderFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, n
 			ClaimRef:                      volumeutil.Reference(c),
 			PersistentVolumeSource: corev1.PersistentVolumeSource{
 				Local: &corev1.LocalVolumeSource{Path: path.Join(node.Annotations[localvolume.PathAnnotation], id)}},
-			NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{
-				MatchFields: []corev1.NodeSelectorRequirement{{
-					Key: "metadata.name", Operator: corev1.NodeSelectorOpIn, Values: []string{node.Name}}}}}}},
+			NodeAffinity: localvolume.Affinity(node.Name),
 		},
 	}
 }

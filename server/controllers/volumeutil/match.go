@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
@@ -121,5 +122,5 @@ func selects(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) bool 
 // Reachable reports whether the volume's node affinity allows the node. Its terms are alternatives.
 func Reachable(pv *corev1.PersistentVolume, node *corev1.Node) bool {
 	a := pv.Spec.NodeAffinity
-	return a == nil || nodeselector.Matches(node, a.Required)
+	return a == nil || nodeselector.Matches(node, a.Required) && !localvolume.MoveOf(pv).Active
 }

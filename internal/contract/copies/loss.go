@@ -1,0 +1,15 @@
+package copies
+
+// Loss says what a volume loses with a node, as the rest of a sentence. It is empty if the volume loses nothing.
+func (s *Spec) Loss(node string) string {
+	own, peer := s.On(node), s.PeerOf(node)
+	switch {
+	case own == nil || own.State == Retired || s.Mirror == nil && own.State == Joining:
+		return ""
+	case s.Mirror == nil:
+		return "loses its data"
+	case peer != nil && s.Serves(peer.Node) && !s.Mirror.Restored:
+		return "loses one of its two copies"
+	}
+	return "loses its only Current copy"
+}

@@ -1,0 +1,41 @@
+package copies
+
+// The methods in this file move a volume that is not replicated. Each reports whether the change is allowed.
+
+// Arriving returns the copy that a move is filling, or nil. No pod may use the volume meanwhile.
+func (s *Spec) Arriving() *Copy {
+	return s.find(func(c Copy) bool { return s.Mirror == nil && c.State == Joining })
+}
+
+// BeginMove is a person's change. It adds a Joining copy to a volume that has one copy.
+func (s *Spec) BeginMove(to string) bool {
+	if s.Mirror != nil || len(s.Copies) != 1 || s.Copies[0].State != Current || s.On(to) != nil {
+		return false
+	}
+	s.Copies = append(s.Copies, Copy{Node: to, ID: s.NextID(), State: Joining})
+	return true
+}
+
+// FinishMove is a person's change, after the Joining copy with this ID was verified. It retires the source.
+func (s *Spec) FinishMove(id int64) bool {
+	target := s.Arriving()
+	if target == nil || target.ID != id || target.Failed {
+		return false
+	}
+	source := s.PeerOf(target.Node)
+	if source == nil {
+		return false
+	}
+	source.State, target.State = Retired, Current
+	return true
+}
+
+// CancelMove is the change of the source's agent. It retires the Joining copy.
+func (s *Spec) CancelMove(node string) bool {
+	own, target := s.On(node), s.Arriving()
+	if own == nil || own.State != Current || target == nil {
+		return false
+	}
+	target.State = Retired
+	return true
+}

@@ -1,0 +1,51 @@
+package localvolume
+
+import (
+	"encoding/json"
+	"path"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// MoveAnnotation of a volume holds its last Move as JSON. It stays after the move, so that both nodes can read the outcome.
+const MoveAnnotation = "holt.dev/local-move"
+
+// Move is one attempt to move a folder to another node.
+type Move struct {
+	ID   string `json:"id"`
+	From string `json:"from"`
+	To   string `json:"to"`
+	// Active keeps pods away from the volume. Only an active move may change the volume's node.
+	Active bool `json:"active,omitempty"`
+}
+
+// MoveOf returns the volume's last move, or the zero Move.
+func MoveOf(v *corev1.PersistentVolume) (m Move) {
+	if text := v.Annotations[MoveAnnotation]; text == "" || NodeOf(v) == "" || json.Unmarshal([]byte(text), &m) != nil {
+		return Move{}
+	}
+	return m
+}
+
+// WithMove returns a copy of a provisioned volume that has the move.
+func WithMove(v *corev1.PersistentVolume, m Move) *corev1.PersistentVolume {
+	text, _ := json.Marshal(m) // strings and a bool cannot fail
+	next := v.DeepCopy()
+	next.Annotations[MoveAnnotation] = string(text)
+	return next
+}
+
+// Moved returns the volume as it is after its move. dir is the target's PathAnnotation.
+func Moved(v *corev1.PersistentVolume, dir string) *corev1.PersistentVolume {
+	m := MoveOf(v)
+	m.Active = false
+	next := WithMove(v, m)
+	next.Annotations[NodeAnnotation], next.Spec.Local.Path, next.Spec.NodeAffinity = m.To, path.Join(dir, v.Name), Affinity(m.To)
+	return next
+}
+
+// Affinity returns the node affinity of a folder of the node.
+func Affinity(node string) *corev1.VolumeNodeAffinity {
+	return &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{
+		MatchFields: []corev1.NodeSelectorRequirement{{Key: "metadata.name", Operator: corev1.NodeSelectorOpIn, Values: []string{node}}}}}}}
+}

@@ -1,0 +1,25 @@
+package transfer
+
+// Kind says how a node keeps a volume.
+type Kind string
+
+const (
+	// Folder is a volume of the class local.
+	Folder Kind = "folder"
+	// Image is a volume or a volume snapshot that has a record.
+	Image Kind = "image"
+)
+
+// Prefix begins each route of an agent.
+const Prefix = "/volumes/"
+
+// IncompleteAnnotation of a claim says that an import has not finished. No agent mounts such a claim.
+const IncompleteAnnotation = "volumes.holt.dev/incomplete"
+
+// Info begins a stream.
+type Info struct {
+	// Bytes estimates the size of the archive. Zero is unknown.
+	Bytes int64 `json:"bytes,omitempty"`
+	// Move is the ID of a folder's move.
+	Move string `json:"move,omitempty"`
+}
