@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/recorder"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/dualstack"
@@ -36,17 +37,18 @@ var (
 // cluster is the agent's view of the API: its caches, and the requests that pods need.
 type cluster struct {
 	volume.API
-	api      *client.Client
-	node     string
-	pods     *client.Cache[corev1.Pod, *corev1.Pod]
-	nodes    *client.Cache[corev1.Node, *corev1.Node]
-	services *client.Cache[corev1.Service, *corev1.Service]
-	slices   *client.Cache[discoveryv1.EndpointSlice, *discoveryv1.EndpointSlice]
-	feed     *servicefeed.Feed
-	volumes  *client.Cache[corev1.PersistentVolume, *corev1.PersistentVolume]
-	events   *recorder.Recorder
-	wake     wakeups
-	log      *slog.Logger
+	api       *client.Client
+	node      string
+	pods      *client.Cache[corev1.Pod, *corev1.Pod]
+	nodes     *client.Cache[corev1.Node, *corev1.Node]
+	services  *client.Cache[corev1.Service, *corev1.Service]
+	slices    *client.Cache[discoveryv1.EndpointSlice, *discoveryv1.EndpointSlice]
+	feed      *servicefeed.Feed
+	volumes   *client.Cache[corev1.PersistentVolume, *corev1.PersistentVolume]
+	transfers *transfer.Service
+	events    *recorder.Recorder
+	wake      wakeups
+	log       *slog.Logger
 }
 
 // wakeups has one signal for each loop that depends on a cache. The comments name what raises it.
@@ -74,6 +76,8 @@ func newCluster(cfg *Config, api *client.Client) *cluster {
 		slices:   client.NewCache[discoveryv1.EndpointSlice](api, slicesGVR, "", func() {}, log),
 		volumes:  client.NewCache[corev1.PersistentVolume](api, volumesGVR, localvolume.NodeField+"="+name, wake.volumes.raise, log),
 	}
+	c.transfers = &transfer.Service{API: api, Node: name, Dir: cfg.data("volumes"), PodsDir: cfg.paths.Pods(), Log: log}
+	c.Admit = c.transfers.Admit
 	c.feed = servicefeed.New(c.services.Synced(), c.slices.Synced())
 	allowed := dualstack.ValidPrefixes(cfg.AllowedExternalIPs...)
 	c.services.Observe(func(old, now *corev1.Service) { c.feed.SetService(old, servicefeed.WithAllowedIPs(now, allowed)) })
@@ -91,9 +95,12 @@ func (c *cluster) start(t *tasks) {
 	t.start(c.events.Run)
 }
 
-// reclaimVolumes removes the folders of released local volumes, until ctx ends.
+// reclaimVolumes cleans up after transfers, and removes the folders of released local volumes, until ctx ends.
 func (c *cluster) reclaimVolumes(ctx context.Context) {
 	onChange(ctx, c.wake.volumes, reclaimInterval, func() {
+		if err := c.transfers.Settle(ctx, c.volumes.List()); err != nil && ctx.Err() == nil {
+			c.log.Warn("a transfer is not cleaned up; it is tried again", "error", err)
+		}
 		if err := c.Reclaim(ctx, c.volumes.List()); err != nil && ctx.Err() == nil {
 			c.log.Warn("some local volumes stay; it is tried again", "error", err)
 		}

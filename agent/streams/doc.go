@@ -7,6 +7,7 @@
 //	GET, POST /attach/{namespace}/{pod}/{container}?input=&output=&error=&tty=
 //	GET, POST /portForward/{namespace}/{pod}
 //	GET /dial/{namespace}/{pod}/{port}
+//	GET, PUT, POST /volumes/{kind}/{name}/{operation}, see internal/contract/transfer
 //	GET /metrics
 //	GET /metrics/resource, /metrics/cadvisor, /metrics/probes, /stats/summary
 //	GET /pods, /runningpods, /configz

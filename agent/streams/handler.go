@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
@@ -42,6 +43,8 @@ type Config struct {
 	Probes http.Handler
 	// Sites serves feed.AgentPath; it may be nil.
 	Sites http.HandlerFunc
+	// Volumes serves the routes of holt volume; it may be nil. It returns an error only before it has answered.
+	Volumes func(http.ResponseWriter, *http.Request) error
 	// Pods lists the node's pods, and RunningPods the pods with a running container; nil means no pods.
 	Pods, RunningPods func() []*corev1.Pod
 	// Settings is the KubeletConfiguration that /configz shows.
@@ -83,6 +86,13 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 	}
 	if cfg.Sites != nil {
 		private.Handle("GET "+feed.AgentPath, cfg.Sites)
+	}
+	if cfg.Volumes != nil {
+		private.HandleFunc(transfer.Prefix+"{kind}/{name}/{operation}", func(w http.ResponseWriter, r *http.Request) {
+			if err := cfg.Volumes(w, r); err != nil {
+				writeError(w, err, log)
+			}
+		})
 	}
 	if cfg.Probes != nil {
 		private.Handle("GET /metrics/probes", cfg.Probes)

@@ -32,6 +32,8 @@ var (
 // API implements Source and Certificates with a node's client. It reads objects one by one, because a node may read only
 // the objects that its pods refer to. Any goroutine may use it.
 type API struct {
+	// Admit has the last word before a pod mounts a claim, unless it is nil.
+	Admit   func(context.Context, *corev1.PersistentVolumeClaim, *corev1.PersistentVolume) error
 	client  *client.Client
 	node    string
 	folders Folders
@@ -98,6 +100,11 @@ func (c API) Volume(ctx context.Context, pod *corev1.Pod, v *corev1.Volume) (*co
 	}
 	if ref := pv.Spec.ClaimRef; ref == nil || ref.UID != claim.UID {
 		return nil, fmt.Errorf("PV %q is bound to another claim than %s/%s", pv.Name, pod.Namespace, name)
+	}
+	if c.Admit != nil {
+		if err := c.Admit(ctx, claim, pv); err != nil {
+			return nil, err
+		}
 	}
 	return pv, c.folders.Make(ctx, pv)
 }

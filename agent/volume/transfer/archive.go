@@ -1,0 +1,122 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/volumearchive"
+)
+
+func (s *Service) export(w http.ResponseWriter, r *http.Request, v subject) error {
+	c, err := s.open(r.Context(), v, false)
+	if err != nil {
+		return err
+	}
+	out, err := transfer.NewSender(w, transfer.Info{Bytes: c.bytes(r.Context())})
+	if err == nil {
+		err = c.writeArchive(out)
+	}
+	_ = out.End(errors.Join(err, c.release())) // the command notices a broken stream
+	return nil
+}
+
+func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subject) (err error) {
+	ctx, query := r.Context(), r.URL.Query()
+	c, err := s.open(ctx, v, true)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if failure := c.release(); failure != nil { // not wrapped, because a Conflict would say that nothing was written
+			err = errors.Join(err, fmt.Errorf("closing the volume: %v", failure))
+		}
+	}()
+	if query.Get("overwrite") != "true" {
+		if empty, err := c.empty(ctx); err != nil {
+			return err
+		} else if !empty {
+			return refuse("the volume has data; --overwrite replaces all of it")
+		}
+	}
+	if query.Get("check") == "true" {
+		return nil
+	}
+	if c.block {
+		return c.fill(ctx, r.Body)
+	}
+	if err := errors.Join(checkNoMount(c.path), s.begin(v)); err != nil {
+		return err
+	}
+	if v.kind == transfer.Image { // the empty folder tells a restarted agent to look inside the volume
+		if err := errors.Join(os.MkdirAll(s.stagingOf(v), 0o700), datadir.Sync(s.workDir(v))); err != nil {
+			return err
+		}
+		defer func() {
+			if !exists(c.staging) {
+				_ = os.Remove(s.stagingOf(v)) // otherwise settle opens the volume once more
+			}
+		}()
+	}
+	return c.fill(ctx, r.Body)
+}
+
+// fill replaces the content by an archive's. After an error a folder is as it was. The folder need not exist.
+func (c content) fill(ctx context.Context, archive io.Reader) error {
+	in, err := volumearchive.NewReader(archive)
+	if err != nil {
+		return refuse("%v", err)
+	}
+	if c.block {
+		f, err := os.OpenFile(c.path, os.O_RDWR, 0)
+		if err != nil {
+			return err
+		}
+		return errors.Join(in.ExtractImage(ctx, f), f.Close())
+	}
+	next := filepath.Join(c.staging, "content")
+	if err := errors.Join(os.RemoveAll(c.staging), os.MkdirAll(next, 0o700)); err != nil {
+		return err
+	}
+	defer os.RemoveAll(c.staging) // settle repeats it
+	// A plain tar file may have no entry for the root.
+	var old unix.Stat_t
+	how := uint(unix.RENAME_NOREPLACE)
+	if unix.Stat(c.path, &old) == nil {
+		how = unix.RENAME_EXCHANGE
+		if err := errors.Join(unix.Chown(next, int(old.Uid), int(old.Gid)), unix.Chmod(next, old.Mode&0o7777)); err != nil {
+			return err
+		}
+	}
+	if err := in.ExtractFolder(ctx, next); errors.Is(err, unix.ENOSPC) {
+		return refuse("%v; the new content needs room beside the old content, so free room or use a larger claim", err)
+	} else if err != nil {
+		return refuse("%v", err)
+	}
+	if err := unix.Renameat2(unix.AT_FDCWD, next, unix.AT_FDCWD, c.path, how); err != nil {
+		return fmt.Errorf("rename %s to %s: %w", next, c.path, err)
+	}
+	return errors.Join(datadir.Sync(filepath.Dir(c.path)), datadir.Sync(c.staging))
+}
+
+// checkNoMount keeps the removal of a folder away from other file systems.
+func checkNoMount(folder string) error {
+	folder, err := filepath.EvalSymlinks(folder)
+	if err != nil {
+		return err
+	}
+	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(folder))
+	if err == nil && len(mounts) > 0 {
+		err = refuse("%s is a mount point in the volume's folder; unmount it", mounts[0].Mountpoint)
+	}
+	return err
+}

@@ -1,0 +1,85 @@
+package transfer
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	// settleTimeout bounds the attempts to settle after a request. It covers the election of a leader.
+	settleTimeout = 30 * time.Second
+	pollInterval  = 250 * time.Millisecond
+)
+
+// subject is the volume of a request.
+type subject struct {
+	kind transfer.Kind
+	name string
+}
+
+type operation struct {
+	purpose string
+	serve   func(*Service, http.ResponseWriter, *http.Request, subject) error
+}
+
+func operationOf(r *http.Request) operation {
+	switch r.Method + " " + r.PathValue("operation") {
+	case "GET export":
+		return operation{"an export", (*Service).export}
+	case "PUT import":
+		return operation{"an import", (*Service).importArchive}
+	case "POST send":
+		return operation{"a move", (*Service).send}
+	case "PUT receive":
+		return operation{"a move", (*Service).receive}
+	case "POST settle":
+		return operation{"a cleanup", func(s *Service, _ http.ResponseWriter, r *http.Request, v subject) error {
+			return s.settle(r.Context(), v)
+		}}
+	}
+	return operation{}
+}
+
+// Serve answers a request with the path values kind, name and operation. It returns an error only before it has answered.
+func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
+	v, op := subject{transfer.Kind(r.PathValue("kind")), r.PathValue("name")}, operationOf(r)
+	if op.serve == nil || v.kind != transfer.Folder && v.kind != transfer.Image || len(validation.IsDNS1123Subdomain(v.name)) > 0 {
+		return apierrors.NewBadRequest("no such operation on a volume: " + r.Method + " " + r.URL.Path)
+	}
+	if v.kind == transfer.Image && s.Images == nil {
+		return refuse("the agent of node %s has no disk images", s.Node)
+	}
+	release, err := s.hold(v.name, op.purpose)
+	if err != nil {
+		return err
+	}
+	defer release()
+	err = op.serve(s, w, r, v)
+	if exists(s.workDir(v)) {
+		s.settlePatiently(r.Context(), v)
+	}
+	return err
+}
+
+// settlePatiently outlives the request, whose end is often the reason to settle.
+func (s *Service) settlePatiently(ctx context.Context, v subject) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	for {
+		err := s.settle(ctx, v)
+		if err == nil {
+			return
+		}
+		if apierrors.IsForbidden(err) || !sleep.For(ctx, pollInterval) {
+			s.Log.Warn("a transfer is not cleaned up; it is tried again", "volume", v.name, "error", err)
+			return
+		}
+	}
+}

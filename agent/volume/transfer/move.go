@@ -1,0 +1,136 @@
+package transfer
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+// send is the source's part of a move. It reads the volume only while the API shows the move, and holds it until the request ends.
+func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error {
+	ctx, to := r.Context(), r.URL.Query().Get("to")
+	if to == "" || to == s.Node {
+		return apierrors.NewBadRequest("a move needs another node")
+	}
+	if err := s.checkUnused(ctx, v.name); err != nil {
+		return err
+	}
+	var info transfer.Info
+	var err error
+	source := content{path: filepath.Join(s.Dir, v.name)}
+	if v.kind == transfer.Image {
+		err = s.begin(v)
+	} else {
+		info = transfer.Info{Move: rand.Text(), Bytes: source.bytes(ctx)}
+		err = s.announce(ctx, v, localvolume.Move{ID: info.Move, From: s.Node, To: to, Active: true})
+	}
+	if err != nil {
+		return err
+	}
+	out, err := transfer.NewSender(w, info)
+	if err != nil {
+		return nil // the command is gone
+	}
+	if v.kind == transfer.Image {
+		err = s.awaitArrival(ctx, v.name)
+		if err == nil {
+			err = s.withImage(ctx, v.name, func(c content) error { return c.writeArchive(out) })
+		}
+	} else {
+		err = source.writeArchive(out)
+	}
+	if out.End(err) == nil && err == nil {
+		<-ctx.Done()
+	}
+	return nil
+}
+
+func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) error {
+	pv, err := s.ownFolder(ctx, v.name)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(checkNoMount(pv.Spec.Local.Path), s.begin(v)); err != nil {
+		return err
+	}
+	if err = s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), ""); apierrors.IsForbidden(err) {
+		return refuse("the servers refuse the move; upgrade all of them first: %v", err)
+	}
+	return err
+}
+
+func (s *Service) withImage(ctx context.Context, name string, use func(content) error) error {
+	file, release, err := s.Images.HoldImage(ctx, name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(content{path: file, block: true}), release())
+}
+
+// awaitArrival waits for the Joining copy, which the command adds when it has read the Info.
+func (s *Service) awaitArrival(ctx context.Context, name string) error {
+	for {
+		record, err := s.record(ctx, name)
+		switch {
+		case err != nil:
+			return err
+		case !record.Spec.Serves(s.Node):
+			return fmt.Errorf("node %s has no usable copy of the volume", s.Node)
+		case record.Spec.Arriving() != nil:
+			return nil
+		case !sleep.For(ctx, pollInterval):
+			return ctx.Err()
+		}
+	}
+}
+
+// receive is the target's part of a move.
+func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) error {
+	ctx := r.Context()
+	if v.kind == transfer.Image {
+		record, err := s.record(ctx, v.name)
+		if err != nil {
+			return err
+		}
+		if c := record.Spec.Arriving(); c == nil || c.Node != s.Node || c.Size == 0 {
+			return refuse("node %s has no Joining copy of the volume", s.Node)
+		}
+		return s.withImage(ctx, v.name, func(c content) error { return c.fill(ctx, r.Body) })
+	}
+	pv, err := s.volume(ctx, v.name)
+	if apierrors.IsForbidden(err) {
+		return refuse("the servers refuse the move; upgrade all of them first: %v", err)
+	} else if err != nil {
+		return err
+	}
+	target := content{path: filepath.Join(s.Dir, v.name), staging: s.stagingOf(v)}
+	if m := localvolume.MoveOf(pv); !m.Active || m.To != s.Node || m.ID != r.URL.Query().Get("move") {
+		return refuse("the move was cancelled")
+	}
+	if exists(target.path) && !exists(s.workDir(v)) {
+		return refuse("node %s has a folder %s already, which no move has left; remove it, or rename it", s.Node, target.path)
+	}
+	if err := errors.Join(s.begin(v), s.removeFolder(v.name)); err != nil {
+		return err
+	}
+	need, _ := strconv.ParseUint(r.URL.Query().Get("bytes"), 10, 63) // without an estimate, a full disk ends the move later
+	var disk unix.Statfs_t
+	if err := unix.Statfs(s.Dir, &disk); err != nil {
+		return err
+	}
+	if free := disk.Bavail * uint64(disk.Bsize); need > free {
+		return refuse("the volume takes %d MiB, and node %s has %d MiB free", need>>20, s.Node, free>>20)
+	}
+	return target.fill(ctx, r.Body)
+}

@@ -1,0 +1,130 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/volumearchive"
+)
+
+// content is an open volume.
+type content struct {
+	path    string
+	block   bool   // path is a block device or a disk image, and no folder
+	staging string // a free name on the folder's file system, which only root can reach
+	release func() error
+}
+
+// open opens a held volume, if no pod uses it.
+func (s *Service) open(ctx context.Context, v subject, write bool) (content, error) {
+	if err := s.checkUnused(ctx, v.name); err != nil {
+		return content{}, err
+	}
+	if v.kind == transfer.Folder {
+		pv, err := s.ownFolder(ctx, v.name)
+		if err != nil {
+			return content{}, err
+		}
+		return content{path: pv.Spec.Local.Path, staging: s.stagingOf(v), release: func() error { return nil }}, nil
+	}
+	record, err := s.record(ctx, v.name)
+	if err != nil {
+		return content{}, err
+	}
+	if record.Spec.Arriving() != nil {
+		return content{}, refuse("the volume is being moved; try again after the move")
+	}
+	path, release, err := s.Images.Hold(ctx, v.name, write)
+	return content{path, record.Spec.FSType == "", stagingBeside(path), release}, err
+}
+
+func (s *Service) stagingOf(v subject) string { return filepath.Join(s.workDir(v), "staging") }
+
+func stagingBeside(folder string) string { return filepath.Join(filepath.Dir(folder), WorkDir) }
+
+// ownFolder returns a volume whose folder is on this node. It makes the folder if no pod has used the volume yet.
+func (s *Service) ownFolder(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
+	pv, err := s.volume(ctx, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case localvolume.NodeOf(pv) != s.Node || pv.Spec.Local.Path != filepath.Join(s.Dir, name):
+		return nil, refuse("volume %s is no folder in %s on node %s", name, s.Dir, s.Node)
+	case localvolume.MoveOf(pv).Active:
+		return nil, refuse("the volume is being moved; try again after the move")
+	}
+	err = volume.Folders{Dir: s.Dir, Node: s.Node, Update: func(ctx context.Context, next *corev1.PersistentVolume) error {
+		pv = next
+		return s.API.Update(ctx, volumes, next, "")
+	}}.Make(ctx, pv)
+	if err == nil && !exists(pv.Spec.Local.Path) {
+		err = refuse("the folder %s is missing on node %s, so its data is lost; import a backup into a new claim", pv.Spec.Local.Path, s.Node)
+	}
+	return pv, err
+}
+
+func (c content) writeArchive(w io.Writer) error {
+	if !c.block {
+		return volumearchive.WriteFolder(w, c.path)
+	}
+	f, err := os.Open(c.path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return volumearchive.WriteImage(w, f)
+}
+
+// bytes estimates the room that a folder takes, or returns zero.
+func (c content) bytes(ctx context.Context) (sum int64) {
+	if c.block {
+		return 0
+	}
+	linked := map[uint64]bool{}
+	_ = filepath.WalkDir(c.path, func(_ string, d fs.DirEntry, err error) error { // writing the archive reports each error
+		if err != nil {
+			return nil
+		}
+		if info, err := d.Info(); err == nil {
+			st := info.Sys().(*syscall.Stat_t)
+			if !linked[st.Ino] {
+				sum += st.Blocks * 512
+			}
+			if st.Nlink > 1 && !d.IsDir() {
+				linked[st.Ino] = true
+			}
+		}
+		return ctx.Err()
+	})
+	return sum
+}
+
+func (c content) empty(ctx context.Context) (bool, error) {
+	f, err := os.Open(c.path)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	if c.block {
+		return volumearchive.Blank(ctx, f)
+	}
+	if _, err = f.Readdirnames(1); err == io.EOF {
+		return true, nil
+	}
+	return false, err
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,143 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/podrules"
+)
+
+// WorkDir is the name of the folder, beside the local volumes, that has a work folder for each transfer.
+const WorkDir = ".transfers"
+
+var (
+	volumes = corev1.SchemeGroupVersion.WithResource("persistentvolumes")
+	claims  = corev1.SchemeGroupVersion.WithResource("persistentvolumeclaims")
+)
+
+// Images gives access to the node's disk images.
+type Images interface {
+	// Hold opens a volume without a pod. path is the folder that pods see, or a block device.
+	Hold(ctx context.Context, name string, write bool) (path string, release func() error, err error)
+	// HoldImage keeps the file of the node's copy unmounted, and at its size.
+	HoldImage(ctx context.Context, name string) (file string, release func() error, err error)
+}
+
+// Service transfers the volumes of one node. All fields are set before its first use.
+type Service struct {
+	API  *client.Client
+	Node string
+	// Dir has the folders of local volumes.
+	Dir string
+	// PodsDir has the pods' folders, in the kubelet's layout.
+	PodsDir string
+	Images  Images
+	Log     *slog.Logger
+
+	held sync.Map // the purpose of each hold, by the volume's name
+}
+
+// refuse returns an error by which the command knows that nothing was changed.
+func refuse(format string, args ...any) error {
+	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: http.StatusConflict,
+		Reason: metav1.StatusReasonConflict, Message: fmt.Sprintf(format, args...)}}
+}
+
+func (s *Service) hold(name, purpose string) (release func(), err error) {
+	if other, busy := s.held.LoadOrStore(name, purpose); busy {
+		return nil, refuse("volume %s is held for %s on node %s; try again after its end", name, other, s.Node)
+	}
+	return func() { s.held.Delete(name) }, nil
+}
+
+// Admit returns an error unless a pod may mount the volume now. The caller has just read both objects from the API.
+func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) error {
+	if purpose, held := s.held.Load(pv.Name); held {
+		return fmt.Errorf("holt volume holds claim %s for %s; the pod starts after its end", claim.Name, purpose)
+	}
+	if claim.Annotations[transfer.IncompleteAnnotation] != "" {
+		return fmt.Errorf("an import into claim %s has not finished; run holt volume import again", claim.Name)
+	}
+	moving := localvolume.MoveOf(pv).Active
+	if pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver {
+		record, err := s.record(ctx, pv.Name)
+		if err != nil {
+			return err
+		}
+		moving = record.Spec.Arriving() != nil
+	}
+	if node := localvolume.NodeOf(pv); node != "" && node != s.Node {
+		return fmt.Errorf("the volume of claim %s is on node %s; delete the pod, so that its replacement runs there", claim.Name, node)
+	}
+	if moving {
+		return fmt.Errorf("claim %s is being moved; if no holt volume move runs, the move is cancelled within a minute", claim.Name)
+	}
+	return nil
+}
+
+// checkUnused runs under the volume's hold. A pod that it does not see yet is refused by Admit.
+func (s *Service) checkUnused(ctx context.Context, name string) error {
+	var pods corev1.PodList
+	query := "fieldSelector=spec.nodeName%3D" + s.Node
+	if err := s.API.Do(ctx, client.Request{Method: http.MethodGet, Path: "/api/v1/pods", Query: query}, &pods); err != nil {
+		return err
+	}
+	for _, pod := range slices.DeleteFunc(pods.Items, func(pod corev1.Pod) bool { return podrules.HasEnded(&pod) }) {
+		for _, claimName := range podrules.VolumeClaims(&pod) {
+			var claim corev1.PersistentVolumeClaim
+			if err := s.API.Get(ctx, claims, pod.Namespace, claimName, &claim); err != nil && !apierrors.IsNotFound(err) {
+				return err
+			}
+			if claim.Spec.VolumeName == name {
+				return refuse("pod %s/%s uses the volume; stop it first", pod.Namespace, pod.Name)
+			}
+		}
+	}
+	// A pod that was deleted by force is gone from the API before its containers have ended.
+	if places, _ := fs.Glob(os.DirFS(s.PodsDir), "*/volume*/*/"+name); len(places) > 0 { // the name has no special characters
+		return refuse("the volume is still mounted at %s; try again when its pod has ended", filepath.Join(s.PodsDir, places[0]))
+	}
+	return nil
+}
+
+func (s *Service) record(ctx context.Context, name string) (*copies.VolumeCopies, error) {
+	record := &copies.VolumeCopies{}
+	return record, s.API.Get(ctx, copies.Resource, "", name, record)
+}
+
+func (s *Service) volume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
+	pv := &corev1.PersistentVolume{}
+	return pv, s.API.Get(ctx, volumes, "", name, pv)
+}
+
+func (s *Service) workDir(v subject) string {
+	return filepath.Join(s.Dir, WorkDir, string(v.kind)+"."+v.name)
+}
+
+// begin makes the work folder, so that a restarted agent settles the transfer.
+func (s *Service) begin(v subject) error {
+	if err := os.MkdirAll(s.Dir, 0o711); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(s.workDir(v), 0o700); err != nil {
+		return err
+	}
+	return errors.Join(datadir.Sync(filepath.Join(s.Dir, WorkDir)), datadir.Sync(s.Dir))
+}
