@@ -17,7 +17,6 @@ import (
 
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -116,18 +115,6 @@ func (c *cluster) planNodeDeletion(p *plan) {
 				return ignoreNotFound(c.api.Delete(ctx, nodes, "", c.node, metav1.DeleteOptions{}))
 			})
 		}})
-}
-
-func (c *cluster) readClaims(ctx context.Context, node string) {
-	var l corev1.PersistentVolumeList
-	// Without an answer, volumes are listed by their own names only.
-	_ = c.api.Do(ctx, client.Request{Method: http.MethodGet, Path: "/api/v1/persistentvolumes",
-		Query: "fieldSelector=" + localvolume.NodeField + "%3D" + node}, &l)
-	for _, v := range l.Items {
-		if claim := v.Spec.ClaimRef; claim != nil {
-			c.claims[v.Name] = claim.Namespace + "/" + claim.Name
-		}
-	}
 }
 
 func ignoreNotFound(err error) error {

@@ -19,8 +19,8 @@ import (
 // What Holt makes in its folders, in the order of removal. A pattern covers all below its matches, and their halves
 // (NAME.new). A final slash marks a folder that goes only if it is empty.
 var (
-	runContent   = []string{"pods", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
-	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "logs/*_*_*", "bin/holt-shim*",
+	runContent   = []string{"pods", diskImagePattern, "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
+	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", diskImagePattern, "logs/*_*_*", "bin/holt-shim*",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
 		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",
 		nodepaths.RecordFile, "lock"}
@@ -28,7 +28,12 @@ var (
 		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
 )
 
-const volumePattern = "volumes/pvc-*"
+const (
+	volumePattern = "volumes/pvc-*"
+	// diskImages has the files of sized and replicated volumes in the data folder, and their mounts in the run folder.
+	diskImages       = "diskimages"
+	diskImagePattern = diskImages + "/*"
+)
 
 // checkDataFolder fails if the folder belongs to the other role, or to a process that the reset would not stop.
 func checkDataFolder(r machine.Role) error {
@@ -53,7 +58,7 @@ func tryLock(r machine.Role) error {
 	return err
 }
 
-func planFolders(p *plan, m machine.Machine, claims map[string]string) error {
+func planFolders(p *plan, m machine.Machine, notes map[string]string) error {
 	taken, err := planNodePaths(p, m.Agent)
 	if run := m.Agent.Settings["run-dir"]; isFile(filepath.Join(run, "boot")) || isFile(filepath.Join(run, kernel.ForwardingFile)) {
 		err = errors.Join(err, planFolder(p, "Delete the agent's run folder", folder{dir: run, content: runContent}, nil))
@@ -66,7 +71,7 @@ func planFolders(p *plan, m machine.Machine, claims map[string]string) error {
 		if !isFile(r.Path("lock")) { // Holt makes this file first, so the folder's content is not Holt's
 			content = nil
 		}
-		err = errors.Join(err, planFolder(p, "Delete the "+r.Name+"'s data", folder{dir: r.Path(""), content: content, others: taken}, claims))
+		err = errors.Join(err, planFolder(p, "Delete the "+r.Name+"'s data", folder{dir: r.Path(""), content: content, others: taken}, notes))
 	}
 	for _, key := range []string{"keyring", "snapshot-dir", "audit-log-path"} {
 		if path := m.Server.Settings[key]; machine.Exists(path) && !within(m.Server.Path(""), path) {
@@ -81,7 +86,7 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-func planFolder(p *plan, title string, f folder, claims map[string]string) error {
+func planFolder(p *plan, title string, f folder, notes map[string]string) error {
 	if f.dir == "" {
 		return nil
 	}
@@ -115,10 +120,10 @@ func planFolder(p *plan, title string, f folder, claims map[string]string) error
 	for _, name := range found.own {
 		top, _, _ := strings.Cut(name, "/")
 		tops = append(tops, top)
-		if matches(volumePattern, name) {
+		if matches(volumePattern, name) || matches(diskImagePattern, name) {
 			volume := "the data of volume " + filepath.Base(name)
-			if claim := claims[filepath.Base(name)]; claim != "" {
-				volume += fmt.Sprintf(" (claim %s)", claim)
+			if note := notes[filepath.Base(name)]; note != "" {
+				volume += fmt.Sprintf(" (%s)", note)
 			}
 			volumes = append(volumes, volume)
 		}

@@ -31,7 +31,7 @@ type cluster struct {
 	admin   bool
 	removal []step            // of the server, if it is a member
 	node    string            // the Node to delete, if any
-	claims  map[string]string // by the name of their volume
+	notes   map[string]string // what is known of each volume, by its name
 }
 
 func (c *cluster) close() {
@@ -44,7 +44,7 @@ func (c *cluster) close() {
 func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	c := &cluster{claims: map[string]string{}}
+	c := &cluster{notes: map[string]string{}}
 	hasState := machine.Exists(m.Server.Path("raft"))
 	switch err := c.plan(ctx, p, m, o, hasState); {
 	case errors.Is(err, errOtherCluster):
@@ -78,7 +78,7 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 	if hasNode {
 		var cert *x509.Certificate
 		if cert, err = c.certificate(ctx, m.Agent); err == nil {
-			c.readClaims(ctx, machine.NameIn(cert))
+			c.readVolumes(ctx, machine.NameIn(cert))
 		}
 		if err == nil && !last { // the cluster ends with its last server
 			err = c.planDrain(ctx, p, cert, o.DrainTimeout)

@@ -76,7 +76,8 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 			return err
 		}
 	}
-	if err := errors.Join(planPods(&p, m.Agent), planNetwork(&p, m), planFolders(&p, m, c.claims)); err != nil {
+	planThaw(&p, m.Agent)
+	if err := errors.Join(planPods(&p, m.Agent), planNetwork(&p, m), planFolders(&p, m, c.notes)); err != nil {
 		return err
 	}
 	if m.Main {

@@ -46,10 +46,11 @@ func (f folder) rank(name string) int {
 	return slices.IndexFunc(f.content, func(pattern string) bool { return matches(pattern, name) })
 }
 
-// isPodMount reports whether a mount lies in a folder of pods or of their staged volumes.
+// isPodMount reports whether a mount is a disk image's, or lies in a folder of pods or of their staged volumes.
 func (f folder) isPodMount(path string) bool {
 	return slices.ContainsFunc(f.content, func(pattern string) bool {
-		return (within("pods", pattern) || pattern == stagedVolumes) && within(filepath.Join(f.dir, pattern), filepath.Dir(path))
+		return (within("pods", pattern) || pattern == stagedVolumes) && within(filepath.Join(f.dir, pattern), filepath.Dir(path)) ||
+			pattern == diskImagePattern && filepath.Dir(path) == filepath.Join(f.dir, diskImages)
 	})
 }
 
@@ -91,6 +92,9 @@ func (f folder) remove(ctx context.Context) error {
 		return nil
 	}
 	if err := f.unmountPods(ctx); err != nil {
+		return err
+	}
+	if err := f.detachDiskImages(); err != nil {
 		return err
 	}
 	s, err := f.survey()

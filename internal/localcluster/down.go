@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/mounts"
+
 	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
@@ -130,7 +132,7 @@ func (s *Cluster) tearDown(ctx context.Context) error {
 }
 
 func (s *Cluster) removeFromKernel(ctx context.Context) error {
-	if err := thawBelow(s.dir); err != nil {
+	if err := mounts.ThawBelow(s.dir); err != nil {
 		return err
 	}
 	var group errgroup.Group

@@ -9,6 +9,9 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/loop"
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // host is one host of a handle's cluster, and acts on it. It takes no lock of the cluster: who calls a method that
@@ -97,7 +100,8 @@ func (h *host) powerOff(ctx context.Context) error {
 		return err
 	}
 	stop, err := abortNFS(ctx, h.paths.dir)
-	err = errors.Join(err, h.groups.kill(ctx, h.cgroup))
+	// The agent freezes a volume for its volume snapshot, perhaps just before it is killed.
+	err = errors.Join(err, mounts.ThawBelow(h.paths.run), h.groups.kill(ctx, h.cgroup), mounts.ThawBelow(h.paths.run))
 	if stop(); err != nil {
 		return err
 	}
@@ -119,7 +123,7 @@ func (h *host) powerOff(ctx context.Context) error {
 	if err := os.Mkdir(h.paths.run, 0o700); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return nil
+	return loop.DetachBelow(h.paths.data)
 }
 
 func (h *host) pause(ctx context.Context) error {

@@ -1,0 +1,35 @@
+package reset
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/linux/loop"
+	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/internal/testkit/nstest"
+)
+
+func TestAFrozenDiskImageLeavesNothing(t *testing.T) {
+	dir, inside := nstest.OwnMounts(t)
+	if !inside {
+		return
+	}
+	shell(t, dir, `mkdir -p data/diskimages/pvc-1 data/volumes/.transfers/folder.pvc-2 run/diskimages/pvc-1; touch data/lock run/boot
+		fallocate -l 8M data/diskimages/pvc-1/image; mkfs.ext4 -q data/diskimages/pvc-1/image`)
+	device, err := loop.Attach(dir + "/data/diskimages/pvc-1/image")
+	testkit.Must(t, err)
+	shell(t, dir, "mount "+device+" run/diskimages/pvc-1; fsfreeze -f run/diskimages/pvc-1")
+	agent := machine.Role{Name: machine.Agent, Settings: map[string]string{"data-dir": dir + "/data", "run-dir": dir + "/run"}}
+	var p plan
+	var out strings.Builder
+	planThaw(&p, agent)
+	testkit.Must(t, planFolders(&p, machine.Machine{Agent: agent}, map[string]string{"pvc-1": "claim a/b"}))
+	testkit.Must(t, p.carryOut(t.Context(), Options{Yes: true, Out: &out}, ""))
+	if !strings.Contains(out.String(), "the data of volume pvc-1 (claim a/b)") {
+		t.Errorf("the list does not name the volume:\n%s", &out)
+	}
+	if left := shell(t, dir, `ls -A; cat /proc/self/mounts /sys/block/loop*/loop/backing_file 2>&1 | grep -F "$PWD/" || true`); left != "" {
+		t.Errorf("left behind:\n%s", left)
+	}
+}
