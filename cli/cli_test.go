@@ -60,6 +60,11 @@ func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"nonsense", "unknown command"},
 		{"token nonsense", "unknown command"},
+		{"volume list -o yaml", "only format is json"},
+		{"volume move data", "--to"},
+		{"volume move --all --to b", "--from"},
+		{"volume move data --all --from a --to b", "one claim"},
+		{"volume export data", "2 arg(s)"},
 		{"status x", "unknown command"},
 		{"status -o yaml", "use -o json"},
 		{"upgrade", "--to FILE"},

@@ -1,0 +1,252 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	pollInterval = 250 * time.Millisecond
+	// patience bounds each wait for a step that copies no data.
+	patience = 2 * time.Minute
+)
+
+var (
+	claims  = corev1.SchemeGroupVersion.WithResource("persistentvolumeclaims")
+	volumes = corev1.SchemeGroupVersion.WithResource("persistentvolumes")
+	nodes   = corev1.SchemeGroupVersion.WithResource("nodes")
+	pods    = corev1.SchemeGroupVersion.WithResource("pods")
+)
+
+// Cluster runs the commands.
+type Cluster struct {
+	API *client.Client
+	// Note prints a line for the user. Progress shows a step; a total of zero is unknown.
+	Note     func(line string)
+	Progress func(step string, done, total int64)
+}
+
+func (c Cluster) notef(format string, args ...any) { c.Note(fmt.Sprintf(format, args...)) }
+
+// stored is data that Holt keeps on nodes. A folder has no record, and a volume snapshot has no PersistentVolume.
+type stored struct {
+	name   string
+	pv     *corev1.PersistentVolume
+	record *copies.VolumeCopies
+}
+
+func hasRecord(pv *corev1.PersistentVolume) bool {
+	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver
+}
+
+func (v stored) replicated() bool { return v.record != nil && v.record.Spec.Mirror != nil }
+
+// node returns the node that can open the volume.
+func (v stored) node() string {
+	switch {
+	case v.record == nil:
+		return localvolume.NodeOf(v.pv)
+	case v.replicated():
+		return v.record.Spec.Mirror.Primary
+	}
+	for _, c := range v.record.Spec.Copies {
+		if c.State == copies.Current {
+			return c.Node
+		}
+	}
+	return ""
+}
+
+// String names the volume as its user knows it.
+func (v stored) String() string {
+	if v.pv == nil {
+		return "volume snapshot " + v.name
+	}
+	if ref := v.pv.Spec.ClaimRef; ref != nil && v.pv.Status.Phase != corev1.VolumeReleased {
+		return "claim " + ref.Namespace + "/" + ref.Name
+	}
+	return "volume " + v.name
+}
+
+func (v stored) request(method, node, operation string, query url.Values) client.Request {
+	kind := transfer.Folder
+	if v.record != nil {
+		kind = transfer.Image
+	}
+	return client.Request{Method: method, Query: query.Encode(), ContentType: "application/x-tar",
+		Path: client.Path(nodes, "", node, "proxy") + transfer.Prefix + string(kind) + "/" + v.name + "/" + operation}
+}
+
+func (c Cluster) claim(ctx context.Context, namespace, name string) (*corev1.PersistentVolumeClaim, error) {
+	claim := &corev1.PersistentVolumeClaim{}
+	return claim, c.API.Get(ctx, claims, namespace, name, claim)
+}
+
+func (c Cluster) record(ctx context.Context, name string) (*copies.VolumeCopies, error) {
+	record := &copies.VolumeCopies{}
+	return record, c.API.Get(ctx, copies.Resource, "", name, record)
+}
+
+func (c Cluster) volumeOf(ctx context.Context, claim *corev1.PersistentVolumeClaim) (stored, error) {
+	if claim.Status.Phase != corev1.ClaimBound {
+		return stored{}, fmt.Errorf("claim %s is %s, and has no volume", claim.Name, claim.Status.Phase)
+	}
+	return c.volume(ctx, claim.Spec.VolumeName)
+}
+
+func (c Cluster) volume(ctx context.Context, name string) (v stored, err error) {
+	v = stored{name: name, pv: &corev1.PersistentVolume{}}
+	switch err = c.API.Get(ctx, volumes, "", name, v.pv); {
+	case err != nil:
+	case hasRecord(v.pv):
+		v.record, err = c.record(ctx, name)
+	case localvolume.NodeOf(v.pv) == "":
+		err = fmt.Errorf("volume %s is not of the class local, sized or replicated; use the tools of its own storage", name)
+	}
+	return v, err
+}
+
+func list[T any](ctx context.Context, api *client.Client, r schema.GroupVersionResource, namespace, selector string) (all []T, err error) {
+	for query := (url.Values{"limit": {"500"}, "fieldSelector": {selector}}); ; {
+		var page struct {
+			Metadata struct{ Continue string }
+			Items    []T
+		}
+		if err := api.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(r, namespace, "", ""), Query: query.Encode()}, &page); err != nil {
+			return nil, err
+		}
+		if all = append(all, page.Items...); page.Metadata.Continue == "" {
+			return all, nil
+		}
+		query.Set("continue", page.Metadata.Continue)
+	}
+}
+
+// records returns no record for servers that do not know the kind.
+func (c Cluster) records(ctx context.Context, selector string) ([]copies.VolumeCopies, error) {
+	all, err := list[copies.VolumeCopies](ctx, c.API, copies.Resource, "", selector)
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	return all, err
+}
+
+// checkUnused also counts the pods on a lost node, which no agent sees.
+func (c Cluster) checkUnused(ctx context.Context, namespace, claim string) error {
+	all, err := list[corev1.Pod](ctx, c.API, pods, namespace, "")
+	for _, pod := range all {
+		if !podrules.HasEnded(&pod) && pod.Spec.NodeName != "" && slices.Contains(podrules.VolumeClaims(&pod), claim) {
+			return fmt.Errorf("pod %s on node %s uses claim %s; stop it first, such as with kubectl scale --replicas=0", pod.Name, pod.Spec.NodeName, claim)
+		}
+	}
+	return err
+}
+
+func isReady(node *corev1.Node) bool {
+	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+	})
+}
+
+func (c Cluster) readyNode(ctx context.Context, name string) (*corev1.Node, error) {
+	node := &corev1.Node{}
+	if name == "" {
+		return nil, errors.New("the volume has no Current copy; see holt volume list")
+	}
+	if err := c.API.Get(ctx, nodes, "", name, node); err != nil {
+		return nil, err
+	}
+	if !isReady(node) {
+		return nil, fmt.Errorf("node %s is not Ready; see holt why node/%[1]s", name)
+	}
+	return node, nil
+}
+
+// fromAgent explains the answer of an agent that does not have the routes.
+func fromAgent(node string, err error) error {
+	if apierrors.IsNotFound(err) && strings.Contains(err.Error(), "nodes/proxy") {
+		return fmt.Errorf("the agent of node %s is too old for holt volume; upgrade it", node)
+	}
+	return err
+}
+
+// stream opens a stream of an agent. It ends with ctx.
+func (c Cluster) stream(ctx context.Context, node string, r client.Request) (*transfer.Receiver, error) {
+	body, err := c.API.Stream(ctx, r)
+	if err != nil {
+		return nil, fromAgent(node, err)
+	}
+	context.AfterFunc(ctx, func() { body.Close() })
+	return transfer.NewReceiver(body)
+}
+
+// upload sends an archive to an agent. The source's error goes first, because it is the cause of the agent's error.
+func (c Cluster) upload(ctx context.Context, node string, r client.Request, archive *meter) error {
+	r.Body = func() (io.ReadCloser, error) {
+		if archive.done.Load() > 0 {
+			return nil, errors.New("the transfer broke off")
+		}
+		return io.NopCloser(archive), nil
+	}
+	err := c.API.Do(ctx, r, nil)
+	if cause := archive.failure.Load(); cause != nil && err != nil {
+		return *cause
+	}
+	return fromAgent(node, err)
+}
+
+// finalError marks an error after which await does not try again.
+type finalError struct{ error }
+
+// await calls try until it succeeds. After the limit it returns the last error that the limit has not caused.
+func await(ctx context.Context, limit time.Duration, try func(context.Context) error) (last error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		err := try(ctx)
+		if final, ok := errors.AsType[finalError](err); ok {
+			return final.error
+		}
+		if err == nil || apierrors.IsForbidden(err) || apierrors.IsInvalid(err) {
+			return err
+		}
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
+		if !sleep.For(ctx, pollInterval) {
+			return last
+		}
+	}
+}
+
+// change updates a record, and repeats that after a conflict or a lost answer.
+func (c Cluster) change(ctx context.Context, name string, edit func(*copies.Spec) error) error {
+	return await(ctx, patience, func(ctx context.Context) error {
+		record, err := c.record(ctx, name)
+		if err != nil {
+			return err
+		}
+		if err := edit(&record.Spec); err != nil {
+			return finalError{err}
+		}
+		return c.API.Update(ctx, copies.Resource, record, "")
+	})
+}

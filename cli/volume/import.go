@@ -1,0 +1,138 @@
+package volume
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+)
+
+// Import describes one import.
+type Import struct {
+	Namespace, Claim string
+	// Node gets the volume of a Pending claim.
+	Node      string
+	Overwrite bool
+	Archive   io.Reader
+	// Bytes is the size of the archive, or zero.
+	Bytes int64
+}
+
+// Import fills a claim from an archive. A new volume and a Block volume stay marked as incomplete until an import succeeds.
+func (c Cluster) Import(ctx context.Context, o Import) error {
+	claim, err := c.claim(ctx, o.Namespace, o.Claim)
+	if err != nil {
+		return err
+	}
+	if err := c.checkUnused(ctx, o.Namespace, o.Claim); err != nil {
+		return err
+	}
+	marked := claim.Annotations[transfer.IncompleteAnnotation] != ""
+	if claim.Status.Phase == corev1.ClaimPending {
+		if marked, err = c.provision(ctx, claim, o.Node); err == nil {
+			err = c.fill(ctx, o, &marked)
+		}
+	} else {
+		err = c.fill(ctx, o, &marked)
+	}
+	if err == nil && marked {
+		err = await(ctx, patience, func(ctx context.Context) error {
+			return c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: nil})
+		})
+	}
+	if err != nil && marked {
+		return fmt.Errorf("%w\nNo pod can use claim %s until an import succeeds. To use it as it is, run: kubectl annotate pvc -n %s %[2]s %[4]s-",
+			err, o.Claim, o.Namespace, transfer.IncompleteAnnotation)
+	}
+	return err
+}
+
+func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
+	claim, err := c.claim(ctx, o.Namespace, o.Claim)
+	if err != nil {
+		return err
+	}
+	v, err := c.volumeOf(ctx, claim)
+	if err != nil {
+		return err
+	}
+	node := v.node()
+	if o.Node != "" && o.Node != node && !v.replicated() {
+		return fmt.Errorf("claim %s has its volume on node %s; leave out --node, or run holt volume move", o.Claim, node)
+	}
+	if _, err := c.readyNode(ctx, node); err != nil {
+		return err
+	}
+	query := url.Values{"overwrite": {strconv.FormatBool(o.Overwrite)}, "check": {"true"}}
+	if err := c.API.Do(ctx, v.request(http.MethodPut, node, "import", query), nil); err != nil {
+		return fromAgent(node, err)
+	}
+	wasMarked := *marked
+	if ptr.Deref(claim.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock && !wasMarked {
+		*marked = true
+		if err := c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: "true"}); err != nil {
+			return err
+		}
+	}
+	query.Del("check")
+	err = c.upload(ctx, node, v.request(http.MethodPut, node, "import", query), c.measure(o.Archive, "importing", o.Bytes))
+	if apierrors.IsConflict(err) && *marked && !wasMarked { // the agent has written nothing
+		*marked = c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: nil}) != nil
+	}
+	return err
+}
+
+// provision does the scheduler's part for a Pending claim, and waits for the volume.
+func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeClaim, node string) (marked bool, err error) {
+	marked = claim.Annotations[transfer.IncompleteAnnotation] != ""
+	if selected := claim.Annotations[volumeutil.SelectedNode]; node == "" && selected == "" {
+		return marked, fmt.Errorf("claim %s is Pending; choose the node for its volume with --node", claim.Name)
+	} else if node == "" {
+		node = selected
+	}
+	if _, err := c.readyNode(ctx, node); err != nil {
+		return marked, err
+	}
+	if err := c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: "true", volumeutil.SelectedNode: node}); err != nil {
+		return marked, err
+	}
+	c.notef("Creating the volume of claim %s on node %s.", claim.Name, node)
+	return true, await(ctx, patience, func(ctx context.Context) error {
+		now, err := c.claim(ctx, claim.Namespace, claim.Name)
+		if err != nil {
+			return err
+		}
+		v, err := c.volumeOf(ctx, now)
+		if err == nil && v.record != nil && v.record.Spec.Capacity == 0 {
+			err = errors.New("the volume is not formatted yet")
+		}
+		if err != nil {
+			err = fmt.Errorf("%w; see holt why -n %s pvc/%s", err, claim.Namespace, claim.Name)
+		}
+		if err != nil && now.Status.Phase == corev1.ClaimPending && now.Annotations[volumeutil.SelectedNode] == "" { // the leader refuses the node
+			return finalError{err}
+		}
+		return err
+	})
+}
+
+// annotate sets annotations, and removes each one whose value is nil.
+func (c Cluster) annotate(ctx context.Context, claim *corev1.PersistentVolumeClaim, annotations map[string]any) error {
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": claim.UID, "annotations": annotations}})
+	if err != nil {
+		return err
+	}
+	return c.API.Patch(ctx, claims, claim.Namespace, claim.Name, "", types.MergePatchType, patch, &corev1.PersistentVolumeClaim{})
+}

@@ -1,0 +1,199 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/podrules"
+)
+
+// statsTimeout keeps the list quick if a node has just failed.
+const statsTimeout = 2 * time.Second
+
+const healthy, degraded, unavailable = "Healthy", "Degraded", "Unavailable"
+
+// Row describes one volume.
+type Row struct {
+	Namespace string   `json:"namespace,omitempty"`
+	Claim     string   `json:"claim,omitempty"`
+	Volume    string   `json:"volume"`
+	Class     string   `json:"class"`
+	Nodes     []string `json:"nodes"`
+	Bytes     int64    `json:"bytes"`
+	// UsedBytes is known while a pod has the volume mounted, and its node answers.
+	UsedBytes *uint64  `json:"usedBytes,omitempty"`
+	Pods      []string `json:"pods,omitempty"`
+	Health    string   `json:"health"`
+	Note      string   `json:"note,omitempty"`
+}
+
+// List returns the volumes of the classes local, sized and replicated. An empty node means all nodes.
+func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
+	all, err := c.storedOn(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	ready, err := c.readiness(ctx)
+	if err != nil {
+		return nil, err
+	}
+	running, err := list[corev1.Pod](ctx, c.API, pods, "", "")
+	if err != nil {
+		return nil, err
+	}
+	users := map[nodestats.ClaimRef][]string{}
+	for _, pod := range slices.DeleteFunc(running, func(pod corev1.Pod) bool { return podrules.HasEnded(&pod) || pod.Spec.NodeName == "" }) {
+		for _, claim := range podrules.VolumeClaims(&pod) {
+			key := nodestats.ClaimRef{Namespace: pod.Namespace, Name: claim}
+			users[key] = append(users[key], pod.Name)
+		}
+	}
+	rows, asked := []Row{}, map[string]bool{}
+	for _, v := range slices.DeleteFunc(all, func(v stored) bool { return v.pv == nil }) {
+		row := v.row(ready)
+		if row.Pods = users[row.key()]; row.Pods != nil && ready[v.node()] {
+			asked[v.node()] = true
+		}
+		rows = append(rows, row)
+	}
+	used := c.usage(ctx, slices.Collect(maps.Keys(asked)))
+	for i, row := range rows {
+		rows[i].UsedBytes = used[row.key()]
+	}
+	slices.SortStableFunc(rows, func(a, b Row) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim))
+	})
+	return rows, nil
+}
+
+func (r Row) key() nodestats.ClaimRef {
+	return nodestats.ClaimRef{Namespace: r.Namespace, Name: r.Claim}
+}
+
+func (v stored) row(ready map[string]bool) Row {
+	row := Row{Volume: v.name, Class: v.pv.Spec.StorageClassName, Bytes: v.pv.Spec.Capacity.Storage().Value(), Health: v.health(ready)}
+	if ref := v.pv.Spec.ClaimRef; ref != nil && v.pv.Status.Phase != corev1.VolumeReleased {
+		row.Namespace, row.Claim = ref.Namespace, ref.Name
+	}
+	var notes []string
+	if v.record == nil {
+		if row.Nodes = []string{v.node()}; localvolume.MoveOf(v.pv).Active {
+			notes = append(notes, "moving to "+localvolume.MoveOf(v.pv).To)
+		}
+	} else {
+		spec := &v.record.Spec
+		for _, c := range spec.Copies {
+			if c.State != copies.Retired {
+				row.Nodes = append(row.Nodes, c.Node)
+			}
+		}
+		if slices.ContainsFunc(spec.Copies, func(c copies.Copy) bool { return c.State != copies.Current || c.Problem+c.MoveTo != "" }) {
+			notes = append(notes, describeCopies(spec))
+		}
+	}
+	for _, node := range row.Nodes {
+		if !ready[node] {
+			notes = append(notes, node+" is not Ready")
+		}
+	}
+	row.Note = strings.Join(notes, "; ")
+	return row
+}
+
+func (v stored) health(ready map[string]bool) string {
+	if v.record == nil && ready[v.node()] {
+		return healthy
+	} else if v.record == nil {
+		return unavailable
+	}
+	spec, usable := &v.record.Spec, 0
+	for _, c := range spec.Copies {
+		if spec.Serves(c.Node) && ready[c.Node] {
+			usable++
+		}
+	}
+	switch {
+	case usable == 0 || v.replicated() && spec.Mirror.Restored:
+		return unavailable
+	case usable == 1 && v.replicated():
+		return degraded
+	}
+	return healthy
+}
+
+func describeCopies(s *copies.Spec) string {
+	var parts []string
+	for _, c := range s.Copies {
+		part := c.Node + " is " + string(c.State)
+		if c.MoveTo != "" {
+			part += " and moves to " + c.MoveTo
+		}
+		if c.Problem != "" {
+			part += " (" + c.Problem + ")"
+		}
+		parts = append(parts, part)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// usage leaves out the nodes that do not answer in time.
+func (c Cluster) usage(ctx context.Context, on []string) map[nodestats.ClaimRef]*uint64 {
+	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var group errgroup.Group
+	group.SetLimit(32)
+	used := map[nodestats.ClaimRef]*uint64{}
+	for _, node := range on {
+		group.Go(func() error {
+			var summary nodestats.Summary
+			err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(nodes, "", node, "proxy") + "/stats/summary"}, &summary)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, pod := range summary.Pods {
+				for _, v := range pod.Volumes {
+					if v.Claim != nil {
+						used[*v.Claim] = v.UsedBytes
+					}
+				}
+			}
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		c.notef("The use of some volumes is unknown: %v", err)
+	}
+	return used
+}
+
+// PrintTable writes rows for people.
+func PrintTable(out io.Writer, rows []Row) error {
+	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(w, "NAMESPACE\tCLAIM\tCLASS\tNODES\tSIZE\tUSED\tPODS\tHEALTH\tNOTE")
+	for _, r := range rows {
+		used := "-"
+		if r.UsedBytes != nil {
+			used = fmt.Sprintf("%dMi", (*r.UsedBytes+1<<20-1)>>20)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(r.Namespace, "-"), cmp.Or(r.Claim, "("+r.Volume+")"), r.Class,
+			strings.Join(r.Nodes, ","), resource.NewQuantity(r.Bytes, resource.BinarySI), used, cmp.Or(strings.Join(r.Pods, ","), "-"), r.Health, r.Note)
+	}
+	return w.Flush()
+}

@@ -1,0 +1,27 @@
+package volume
+
+import (
+	"io"
+	"sync/atomic"
+)
+
+// meter shows the progress of a reader. The HTTP client reads it from another goroutine.
+type meter struct {
+	in      io.Reader
+	show    func(done int64)
+	done    atomic.Int64
+	failure atomic.Pointer[error]
+}
+
+func (c Cluster) measure(in io.Reader, step string, total int64) *meter {
+	return &meter{in: in, show: func(done int64) { c.Progress(step, done, total) }}
+}
+
+func (m *meter) Read(p []byte) (int, error) {
+	n, err := m.in.Read(p)
+	m.show(m.done.Add(int64(n)))
+	if err != nil && err != io.EOF {
+		m.failure.Store(&err)
+	}
+	return n, err
+}

@@ -1,0 +1,167 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/contract/localvolume"
+)
+
+// settleTimeout bounds the wait for an agent's cleanup. The agent repeats the cleanup by itself.
+const settleTimeout = 10 * time.Second
+
+// Move moves a claim's volume to another node. from chooses the copy of a replicated volume; it may be empty otherwise.
+func (c Cluster) Move(ctx context.Context, namespace, name, from, to string) error {
+	claim, err := c.claim(ctx, namespace, name)
+	if err != nil {
+		return err
+	}
+	v, err := c.volumeOf(ctx, claim)
+	if err != nil {
+		return err
+	}
+	return c.move(ctx, v, from, to)
+}
+
+// MoveAll moves each volume of a node, and goes on after a failure.
+func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
+	if err := c.API.Get(ctx, nodes, "", from, &corev1.Node{}); err != nil {
+		return err
+	}
+	if _, err := c.readyNode(ctx, to); err != nil {
+		return err
+	}
+	all, err := c.storedOn(ctx, from)
+	if err != nil {
+		return err
+	}
+	failed := 0
+	for _, v := range all {
+		if v.pv == nil {
+			c.notef("The %s stays on node %s, and is lost with it. To keep its data, run holt volume export --snapshot.", v, from)
+		} else if err := c.move(ctx, v, from, to); ctx.Err() != nil {
+			return err
+		} else if err != nil {
+			c.notef("The %s stays on node %s: %v", v, from, err)
+			failed++
+		}
+	}
+	if failed > 0 {
+		return fmt.Errorf("%d of the volumes stay on node %s; remove the causes, and run the command again", failed, from)
+	}
+	c.notef("Node %s has no volume left.", from)
+	return nil
+}
+
+func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
+	target, err := c.readyNode(ctx, to)
+	if err != nil {
+		return err
+	}
+	if v.replicated() {
+		return c.moveReplica(ctx, v, from, target)
+	}
+	source := v.node()
+	if v.record == nil { // the annotation of the last move is about to be replaced
+		last := localvolume.MoveOf(v.pv)
+		c.settle(ctx, v, time.Second, last.From, last.To)
+	}
+	switch {
+	case source == to:
+		c.notef("The %s is on node %s already.", v, to)
+		return nil
+	case from != "" && from != source:
+		return fmt.Errorf("the %s is on node %s, not on %s", v, source, from)
+	}
+	if _, err := c.readyNode(ctx, source); err != nil {
+		return err
+	}
+	if err := c.checkVolumeUnused(ctx, v); err != nil {
+		return err
+	}
+	if v.record == nil {
+		err = c.moveFolder(ctx, v, target)
+	} else {
+		err = c.moveImage(ctx, v, target)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nNo data is lost. holt volume list shows the volume's node, and the move can be run again", err)
+	}
+	c.notef("Moved the %s from node %s to node %s.", v, source, to)
+	return nil
+}
+
+func (c Cluster) checkVolumeUnused(ctx context.Context, v stored) error {
+	if ref := v.pv.Spec.ClaimRef; ref != nil && v.pv.Status.Phase != corev1.VolumeReleased {
+		return c.checkUnused(ctx, ref.Namespace, ref.Name)
+	}
+	return nil
+}
+
+func (c Cluster) moveFolder(ctx context.Context, v stored, target *corev1.Node) error {
+	source, dir := v.node(), target.Annotations[localvolume.PathAnnotation]
+	if dir == "" {
+		return fmt.Errorf("node %s does not say where its local volumes are; upgrade its agent", target.Name)
+	}
+	held, release := context.WithCancel(ctx)
+	defer release()
+	in, err := c.stream(held, source, v.request(http.MethodPost, source, "send", url.Values{"to": {target.Name}}))
+	if err != nil {
+		return err
+	}
+	query := url.Values{"move": {in.Info.Move}, "bytes": {strconv.FormatInt(in.Info.Bytes, 10)}}
+	err = c.upload(held, target.Name, v.request(http.MethodPut, target.Name, "receive", query), c.measure(in, "moving", in.Info.Bytes))
+	if err == nil {
+		err = await(ctx, patience, func(ctx context.Context) error { return c.switchFolder(ctx, v, in.Info.Move, dir) })
+	}
+	release()
+	c.settle(context.WithoutCancel(ctx), v, settleTimeout, source, target.Name)
+	return err
+}
+
+// switchFolder gives the volume its new node, unless the source has cancelled the move.
+func (c Cluster) switchFolder(ctx context.Context, v stored, id, dir string) error {
+	v, err := c.volume(ctx, v.name)
+	if err != nil {
+		return err
+	}
+	switch m := localvolume.MoveOf(v.pv); {
+	case m.ID == id && v.node() == m.To:
+		return nil
+	case m.ID != id || !m.Active:
+		return finalError{errCancelled}
+	}
+	if err := c.checkVolumeUnused(ctx, v); err != nil { // such a pod would wait on the old node for ever
+		return err
+	}
+	return c.API.Update(ctx, volumes, localvolume.Moved(v.pv, dir), "")
+}
+
+var errCancelled = errors.New("the old node has cancelled the move, because its connection to this command broke")
+
+// settle has agents clean up at once. It waits while a request that has just ended still holds the volume.
+func (c Cluster) settle(ctx context.Context, v stored, limit time.Duration, on ...string) {
+	for _, node := range on {
+		if node == "" {
+			continue
+		}
+		err := await(ctx, limit, func(ctx context.Context) error {
+			err := c.API.Do(ctx, v.request(http.MethodPost, node, "settle", nil), nil)
+			if apierrors.IsNotFound(err) { // the node is gone, or its agent is too old to have left anything
+				return nil
+			}
+			return err
+		})
+		if err != nil && limit == settleTimeout {
+			c.notef("Node %s has not cleaned up yet, and does so by itself: %v", node, err)
+		}
+	}
+}

@@ -1,0 +1,199 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"net/url"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+)
+
+// checkRoom fails unless the node can take a copy of the volume.
+func checkRoom(record *copies.VolumeCopies, node *corev1.Node, all []copies.VolumeCopies) error {
+	offer := copies.OfferOf(node)
+	why := offer.NoSized
+	if record.Spec.FSType == "xfs" {
+		why = cmp.Or(why, offer.NoXFS)
+	}
+	if record.Spec.Mirror != nil {
+		why = cmp.Or(why, offer.NoReplicated)
+	}
+	if why != "" {
+		return fmt.Errorf("node %s cannot have this volume: %s", node.Name, why)
+	}
+	free := offer.Bytes
+	for _, other := range all {
+		if c := other.Spec.On(node.Name); c != nil && c.State == copies.Retired {
+			free -= c.Size
+		} else if c != nil {
+			free -= max(c.Size, other.Spec.Request)
+		}
+	}
+	if free < record.Spec.Request {
+		return fmt.Errorf("the volume takes %d MiB, and node %s has room for %d MiB", record.Spec.Request>>20, node.Name, max(free, 0)>>20)
+	}
+	return nil
+}
+
+// moveImage moves a volume that has one copy.
+func (c Cluster) moveImage(ctx context.Context, v stored, target *corev1.Node) error {
+	source := v.node()
+	c.settle(ctx, v, time.Second, source)
+	if err := c.awaitOneCopy(ctx, v.name); err != nil {
+		return err
+	}
+	all, err := c.records(ctx, "")
+	if err != nil {
+		return err
+	}
+	if err := checkRoom(v.record, target, all); err != nil {
+		return err
+	}
+	for _, other := range all {
+		switch {
+		case other.Spec.Source == v.name && other.Spec.Capacity == 0:
+			return fmt.Errorf("%s is being copied from the volume; wait for its end", other.Name)
+		case other.Spec.Source == v.name && other.Spec.Snapshot && other.Spec.On(source) != nil:
+			c.notef("The volume snapshot %s stays on node %s, and claims are restored from it there.", other.Name, source)
+		}
+	}
+	held, release := context.WithCancel(ctx)
+	defer release()
+	in, err := c.stream(held, source, v.request(http.MethodPost, source, "send", url.Values{"to": {target.Name}}))
+	if err != nil {
+		return err
+	}
+	arriving, err := c.addCopy(ctx, v, target.Name)
+	if err == nil {
+		err = c.upload(held, target.Name, v.request(http.MethodPut, target.Name, "receive", nil), c.measure(in, "moving", in.Info.Bytes))
+	}
+	if err == nil {
+		err = c.checkVolumeUnused(ctx, v)
+	}
+	if err == nil {
+		err = c.change(ctx, v.name, func(s *copies.Spec) error {
+			switch own := s.On(target.Name); {
+			case own != nil && own.ID == arriving && own.State == copies.Current:
+			case s.Capacity != v.record.Spec.Capacity:
+				return errors.New("the volume has grown during the move")
+			case !s.FinishMove(arriving):
+				return errCancelled
+			}
+			return nil
+		})
+	}
+	release()
+	c.settle(context.WithoutCancel(ctx), v, settleTimeout, source)
+	return err
+}
+
+// awaitOneCopy waits until the agents have removed the copy that an earlier move has left.
+func (c Cluster) awaitOneCopy(ctx context.Context, name string) error {
+	return await(ctx, settleTimeout, func(ctx context.Context) error {
+		record, err := c.record(ctx, name)
+		if err != nil {
+			return err
+		}
+		for _, other := range record.Spec.Copies {
+			if other.State != copies.Current {
+				return fmt.Errorf("another move has a %s copy on node %s; wait for its end, or start that node", other.State, other.Node)
+			}
+		}
+		return nil
+	})
+}
+
+// addCopy adds the Joining copy, and waits until the target has made its disk image.
+func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, err error) {
+	err = c.change(ctx, v.name, func(s *copies.Spec) error {
+		if s.BeginMove(to); s.Arriving() == nil || s.Arriving().Node != to || !s.Serves(v.node()) {
+			return errors.New("another command has changed the volume's copies")
+		}
+		id = s.Arriving().ID
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return id, await(ctx, patience, func(ctx context.Context) error {
+		record, err := c.record(ctx, v.name)
+		if err != nil {
+			return err
+		}
+		switch arriving := record.Spec.Arriving(); {
+		case arriving == nil || arriving.ID != id:
+			return finalError{errCancelled}
+		case arriving.Size == 0 && arriving.Problem != "":
+			return finalError{fmt.Errorf("node %s: %s", to, arriving.Problem)}
+		case arriving.Size == 0:
+			return fmt.Errorf("node %s has not made the disk image", to)
+		}
+		return nil
+	})
+}
+
+// moveReplica asks the leader to replace one copy, and follows the resync. Pods keep running.
+func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target *corev1.Node) error {
+	spec, to := &v.record.Spec, target.Name
+	if arrived := spec.On(to); arrived == nil || arrived.State == copies.Retired || from != "" && isActive(spec, from) {
+		if err := c.askLeader(ctx, v, from, target); err != nil {
+			return err
+		}
+		c.notef("The leader moves a copy of the %s to node %s. The move goes on if this command ends.", v, to)
+	}
+	shown := ""
+	err := await(ctx, math.MaxInt64, func(ctx context.Context) error {
+		record, err := c.record(ctx, v.name)
+		if err != nil {
+			return err
+		}
+		old, next := record.Spec.On(from), record.Spec.On(to)
+		switch {
+		case record.DeletionTimestamp != nil, next == nil && (old == nil || old.MoveTo != to):
+			return finalError{errors.New("the move was withdrawn; see holt volume list")}
+		case record.Spec.Serves(to):
+			return nil
+		}
+		if state := describeCopies(&record.Spec); state != shown {
+			shown = state
+			c.Note(state)
+		}
+		return errors.New("the move goes on; holt volume list shows its progress")
+	})
+	if err == nil {
+		c.notef("The %s has a Current copy on node %s.", v, to)
+	}
+	return err
+}
+
+func isActive(s *copies.Spec, node string) bool {
+	return s.On(node) != nil && s.On(node).State != copies.Retired
+}
+
+func (c Cluster) askLeader(ctx context.Context, v stored, from string, target *corev1.Node) error {
+	all, err := c.records(ctx, copies.NodeField+"="+target.Name)
+	if err != nil {
+		return err
+	}
+	return c.change(ctx, v.name, func(s *copies.Spec) error {
+		switch peer := s.PeerOf(from); {
+		case !isActive(s, from):
+			return fmt.Errorf("choose the copy with --from: %s", describeCopies(s))
+		case s.On(target.Name) != nil:
+			return fmt.Errorf("node %s has a copy already; choose a third node", target.Name)
+		case peer == nil || !s.Serves(peer.Node):
+			return fmt.Errorf("the other copy must be Current first: %s", describeCopies(s))
+		case s.Mirror.Primary == from && s.Mirror.InUse:
+			c.notef("A pod uses the copy on node %s. The move begins when that pod has left; kubectl drain %[1]s does that.", from)
+		}
+		s.On(from).MoveTo = target.Name
+		return checkRoom(v.record, target, all)
+	})
+}

@@ -1,0 +1,36 @@
+package volume
+
+import (
+	"context"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/localvolume"
+)
+
+// storedOn returns the volumes and volume snapshots that have a copy on a node. An empty node means all nodes.
+func (c Cluster) storedOn(ctx context.Context, node string) (all []stored, err error) {
+	pvs, err := list[corev1.PersistentVolume](ctx, c.API, volumes, "", "")
+	if err != nil {
+		return nil, err
+	}
+	records, err := c.records(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	byName := map[string]*corev1.PersistentVolume{}
+	for _, pv := range pvs {
+		if byName[pv.Name] = &pv; localvolume.NodeOf(&pv) != "" {
+			all = append(all, stored{name: pv.Name, pv: &pv})
+		}
+	}
+	for _, record := range records {
+		if pv := byName[record.Name]; pv != nil || record.Spec.Snapshot {
+			all = append(all, stored{record.Name, pv, &record})
+		}
+	}
+	return slices.DeleteFunc(all, func(v stored) bool {
+		return node != "" && v.node() != node && (v.record == nil || !isActive(&v.record.Spec, node))
+	}), nil
+}

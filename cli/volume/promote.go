@@ -1,0 +1,75 @@
+package volume
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+)
+
+// Promote makes the copy on a node the content of an Unavailable replicated volume. Without acceptLoss it only explains.
+func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acceptLoss bool) error {
+	claim, err := c.claim(ctx, namespace, name)
+	if err != nil {
+		return err
+	}
+	v, err := c.volumeOf(ctx, claim)
+	if err != nil {
+		return err
+	}
+	if !v.replicated() {
+		return fmt.Errorf("claim %s is not replicated, so it has no other copy to promote", name)
+	}
+	ready, err := c.readiness(ctx)
+	if err != nil {
+		return err
+	}
+	spec, health := &v.record.Spec, v.health(ready)
+	c.notef("The %s is %s: %s.", v, health, describeCopies(spec))
+	if health != unavailable {
+		return errors.New("the volume has a usable Current copy, so nothing needs to be promoted")
+	}
+	own, peer := spec.On(node), spec.PeerOf(node)
+	switch {
+	case !isActive(spec, node) || peer == nil:
+		return errors.New("choose the node of one of these copies with --node")
+	case own.Size == 0 || own.Failed:
+		return fmt.Errorf("the copy on node %s has no usable disk image; bring node %s back, or import a backup into a new claim", node, peer.Node)
+	case !ready[node]:
+		return fmt.Errorf("node %s is not Ready; start it first", node)
+	}
+	c.notef("Promoting the copy on node %s discards the copy on node %s, with each write that only that copy has.", node, peer.Node)
+	switch own.State {
+	case copies.Stale:
+		c.Note("The copy is Stale: it lacks all writes since it was last connected. A copy that was never filled has no data.")
+	case copies.Joining:
+		c.Note("WARNING: the copy is Joining. It mixes old and new blocks, and may be a broken file system. Prefer a backup.")
+	}
+	if !acceptLoss {
+		return fmt.Errorf("nothing is changed; if node %s does not return, run the command with --accept-loss", peer.Node)
+	}
+	secret := make([]byte, 16)
+	rand.Read(secret)
+	spec.AcceptLoss(node, hex.EncodeToString(secret))
+	// The write is not repeated, because the decision holds only for the state that was shown.
+	if err := c.API.Update(ctx, copies.Resource, v.record, ""); err != nil {
+		return fmt.Errorf("%w; run the command again to see the present state", err)
+	}
+	c.notef("The copy on node %s is the volume now.", node)
+	return nil
+}
+
+// readiness says for each node whether it is Ready.
+func (c Cluster) readiness(ctx context.Context) (map[string]bool, error) {
+	all, err := list[corev1.Node](ctx, c.API, nodes, "", "")
+	ready := map[string]bool{}
+	for _, node := range all {
+		ready[node.Name] = isReady(&node)
+	}
+	return ready, err
+}
