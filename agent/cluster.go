@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -101,7 +102,7 @@ func (c *cluster) reclaimVolumes(ctx context.Context) {
 		if err := c.transfers.Settle(ctx, c.volumes.List()); err != nil && ctx.Err() == nil {
 			c.log.Warn("a transfer is not cleaned up; it is tried again", "error", err)
 		}
-		if err := c.Reclaim(ctx, c.volumes.List()); err != nil && ctx.Err() == nil {
+		if err := c.Reclaim(ctx, slices.DeleteFunc(c.volumes.List(), c.transfers.Holds)); err != nil && ctx.Err() == nil {
 			c.log.Warn("some local volumes stay; it is tried again", "error", err)
 		}
 	})

@@ -60,6 +60,7 @@ func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"nonsense", "unknown command"},
 		{"token nonsense", "unknown command"},
+		{"volume nonsense", "unknown command"},
 		{"volume list -o yaml", "only format is json"},
 		{"volume move data", "--to"},
 		{"volume move --all --to b", "--from"},

@@ -18,7 +18,8 @@ import (
 )
 
 func newVolume() *cobra.Command {
-	cmd := &cobra.Command{Use: "volume", Short: "List, move, export and import persistent volumes"}
+	cmd := &cobra.Command{Use: "volume", Short: "List, move, export and import persistent volumes",
+		Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newVolumeList(), newVolumeMove(), newVolumeExport(), newVolumeImport(), newVolumePromote())
 	return cmd
 }

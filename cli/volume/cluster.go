@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -180,8 +181,11 @@ func (c Cluster) readyNode(ctx context.Context, name string) (*corev1.Node, erro
 	return node, nil
 }
 
-// fromAgent explains the answer of an agent that does not have the routes.
+// fromAgent explains the answer of an agent that is too old, or that no server can reach.
 func fromAgent(node string, err error) error {
+	if status, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.IsServiceUnavailable(status) {
+		return fmt.Errorf("node %s does not answer: %w", node, status) // the client has the same error from each server
+	}
 	if apierrors.IsNotFound(err) && strings.Contains(err.Error(), "nodes/proxy") {
 		return fmt.Errorf("the agent of node %s is too old for holt volume; upgrade it", node)
 	}
@@ -206,11 +210,17 @@ func (c Cluster) upload(ctx context.Context, node string, r client.Request, arch
 		}
 		return io.NopCloser(archive), nil
 	}
-	err := c.API.Do(ctx, r, nil)
-	if cause := archive.failure.Load(); cause != nil && err != nil {
-		return *cause
+	archive.atEnd = sync.OnceFunc(func() { c.notef("Node %s syncs and verifies the data.", node) })
+	switch err := c.API.Do(ctx, r, nil); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return errors.New("interrupted")
+	case archive.failure.Load() != nil:
+		return *archive.failure.Load()
+	default:
+		return fromAgent(node, err)
 	}
-	return fromAgent(node, err)
 }
 
 // finalError marks an error after which await does not try again.

@@ -9,18 +9,21 @@ import (
 type meter struct {
 	in      io.Reader
 	show    func(done int64)
+	atEnd   func()
 	done    atomic.Int64
 	failure atomic.Pointer[error]
 }
 
 func (c Cluster) measure(in io.Reader, step string, total int64) *meter {
-	return &meter{in: in, show: func(done int64) { c.Progress(step, done, total) }}
+	return &meter{in: in, atEnd: func() {}, show: func(done int64) { c.Progress(step, done, total) }}
 }
 
 func (m *meter) Read(p []byte) (int, error) {
 	n, err := m.in.Read(p)
 	m.show(m.done.Add(int64(n)))
-	if err != nil && err != io.EOF {
+	if err == io.EOF {
+		m.atEnd()
+	} else if err != nil {
 		m.failure.Store(&err)
 	}
 	return n, err

@@ -161,7 +161,7 @@ func (c Cluster) settle(ctx context.Context, v stored, limit time.Duration, on .
 			return err
 		})
 		if err != nil && limit == settleTimeout {
-			c.notef("Node %s has not cleaned up yet, and does so by itself: %v", node, err)
+			c.notef("Node %s has not cleaned up yet, and does so by itself: %v", node, fromAgent(node, err))
 		}
 	}
 }

@@ -33,9 +33,9 @@ const imageSize = 1 << 20
 type world struct {
 	Cluster
 	images map[string]imageFile
-	notes  strings.Builder
 
 	mu     sync.Mutex
+	notes  strings.Builder
 	record copies.VolumeCopies
 	down   string             // a node that is not Ready
 	react  func(*copies.Spec) // does the part of the leader and the managers after each write
@@ -67,7 +67,7 @@ func newWorld(t *testing.T, spec copies.Spec) *world {
 	t.Cleanup(server.Close)
 	api, err := client.New([]string{server.URL}, server.Client().Transport.(*http.Transport).TLSClientConfig, "test")
 	testkit.Must(t, err)
-	w.Cluster = Cluster{API: api, Note: func(line string) { w.notes.WriteString(line + "\n") }, Progress: func(string, int64, int64) {}}
+	w.Cluster = Cluster{API: api, Note: w.note, Progress: func(string, int64, int64) {}}
 	for _, node := range []string{"a", "b", "c"} {
 		dir, prefix := t.TempDir(), client.Path(nodes, "", node, "proxy")
 		w.images[node] = imageFile(filepath.Join(dir, "image"))
@@ -79,6 +79,12 @@ func newWorld(t *testing.T, spec copies.Spec) *world {
 		mux.Handle(prefix+"/", http.StripPrefix(prefix, streams.Handler(cfg, nil, log)))
 	}
 	return w
+}
+
+func (w *world) note(line string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.notes.WriteString(line + "\n")
 }
 
 func (w *world) node(name string) corev1.Node {

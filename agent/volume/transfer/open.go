@@ -60,6 +60,8 @@ func (s *Service) ownFolder(ctx context.Context, name string) (*corev1.Persisten
 		return nil, err
 	case localvolume.NodeOf(pv) != s.Node || pv.Spec.Local.Path != filepath.Join(s.Dir, name):
 		return nil, refuse("volume %s is no folder in %s on node %s", name, s.Dir, s.Node)
+	case pv.DeletionTimestamp != nil && len(pv.Finalizers) <= 1:
+		return nil, refuse("volume %s is being deleted", name)
 	case localvolume.MoveOf(pv).Active:
 		return nil, refuse("the volume is being moved; try again after the move")
 	}

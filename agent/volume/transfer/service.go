@@ -67,6 +67,12 @@ func (s *Service) hold(name, purpose string) (release func(), err error) {
 	return func() { s.held.Delete(name) }, nil
 }
 
+// Holds reports whether a transfer uses the volume. Its folder must not be reclaimed meanwhile.
+func (s *Service) Holds(pv *corev1.PersistentVolume) bool {
+	_, held := s.held.Load(pv.Name)
+	return held
+}
+
 // Admit returns an error unless a pod may mount the volume now. The caller has just read both objects from the API.
 func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) error {
 	if purpose, held := s.held.Load(pv.Name); held {

@@ -82,8 +82,10 @@ func (s *Service) settleFolder(ctx context.Context, v subject) (done bool, err e
 	case apierrors.IsNotFound(err), err == nil && m.From != s.Node && m.To != s.Node:
 		s.Log.Warn("a move has left a folder whose volume is unknown; remove it if you do not need it", "folder", folder)
 		return true, nil
-	case err != nil, m.Active && m.To == s.Node:
-		return false, err
+	case err != nil:
+		return false, fmt.Errorf("the folder %s stays; remove it if holt volume list shows the volume on another node: %w", folder, err)
+	case m.Active && m.To == s.Node:
+		return false, nil
 	}
 	return true, s.removeFolder(v.name)
 }
