@@ -64,3 +64,32 @@ var (
 	Starting = []Point{PodRecorded, SandboxNoted, ShimStarted, Linked, GroundPrepared, AttemptNoted, RootfsMounted, Created, Started}
 	Ending   = []Point{Stopping, ShutDown, CleanedUp, Detached, DiskReleased, Released, Finished, RunRemoved}
 )
+
+// The steps of a disk image, each right after it was done.
+const (
+	DiskImageNoted     Point = "disk-image-noted"
+	DiskImageAllocated Point = "disk-image-allocated"
+	DiskImageFrozen    Point = "disk-image-frozen"
+	DiskImageFilled    Point = "disk-image-filled"
+	DiskImageMade      Point = "disk-image-made"
+	DiskImageUseNoted  Point = "disk-image-use-noted"
+	DiskImageAttached  Point = "disk-image-attached"
+	DiskImageMounted   Point = "disk-image-mounted"
+	DiskImageBound     Point = "disk-image-bound"
+	DiskImageExtended  Point = "disk-image-extended"
+	DiskImageGrown     Point = "disk-image-grown"
+	DiskImageUnbound   Point = "disk-image-unbound"
+	DiskImageUnmounted Point = "disk-image-unmounted"
+	DiskImageDetached  Point = "disk-image-detached"
+	DiskImageRemoved   Point = "disk-image-removed"
+)
+
+// These list the points of a disk image in their order. Only the copy of a volume in use comes to DiskImageFrozen.
+var (
+	DiskImageMaking     = []Point{DiskImageNoted, DiskImageAllocated, DiskImageFilled, DiskImageMade}
+	DiskImageCopying    = []Point{DiskImageNoted, DiskImageAllocated, DiskImageFrozen, DiskImageFilled, DiskImageMade}
+	DiskImageMounting   = []Point{DiskImageUseNoted, DiskImageAttached, DiskImageMounted, DiskImageBound}
+	DiskImageGrowing    = []Point{DiskImageExtended, DiskImageGrown}
+	DiskImageUnmounting = []Point{DiskImageUnbound, DiskImageUnmounted, DiskImageDetached}
+	DiskImageRemoving   = []Point{DiskImageRemoved}
+)

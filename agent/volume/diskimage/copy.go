@@ -1,0 +1,97 @@
+package diskimage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// ErrNoReflink means that the host's file system cannot share blocks between two files.
+var ErrNoReflink = errors.New("the node's file system has no reflinks")
+
+// Reflink returns a nameless file with the content that the image has at one instant. It is fast, and copies no data.
+// Each write to the image needs new blocks until the file is closed. The name scratch is used for a moment.
+func Reflink(path, scratch string) (*os.File, error) {
+	from, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer from.Close()
+	to, err := createAnew(scratch)
+	if err != nil {
+		return nil, err
+	}
+	if err = os.Remove(scratch); err == nil {
+		err = unix.IoctlFileClone(int(to.Fd()), int(from.Fd()))
+	}
+	switch err {
+	case nil:
+		return to, nil
+	case unix.EOPNOTSUPP, unix.ENOTTY, unix.EXDEV, unix.EINVAL:
+		err = ErrNoReflink
+	}
+	to.Close()
+	return nil, err
+}
+
+// CanReflink reports whether Reflink works in the folder of scratch.
+func CanReflink(scratch string) bool {
+	empty, err := createAnew(scratch)
+	if err != nil {
+		return false
+	}
+	defer empty.Close()
+	f, err := Reflink(scratch, scratch)
+	if err != nil {
+		return false
+	}
+	return f.Close() == nil
+}
+
+// OpenDevice opens a block device for Copy. It bypasses the device's cache, which misses the writes of a mounted file system.
+func OpenDevice(device string) (*os.File, error) {
+	return os.OpenFile(device, os.O_RDONLY|unix.O_DIRECT, 0)
+}
+
+const chunk = 1 << 20
+
+// Copy writes the content of a file or device into a new image, which is all zeros. It reads only the written parts of a file.
+func Copy(ctx context.Context, to, from *os.File) error {
+	size, err := from.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	if room, err := to.Seek(0, io.SeekEnd); err != nil || room < size {
+		return errors.Join(err, errors.New("the source has grown meanwhile"))
+	}
+	memory, err := unix.Mmap(-1, 0, 2*chunk, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned for O_DIRECT
+	if err != nil {
+		return err
+	}
+	defer func() { _ = unix.Munmap(memory) }()
+	buffer, zeros := memory[:chunk], memory[chunk:]
+	_ = unix.Fadvise(int(from.Fd()), 0, 0, unix.FADV_RANDOM) // unwritten blocks count as data once they are read ahead
+	defer func() { _ = unix.Fadvise(int(from.Fd()), 0, 0, unix.FADV_DONTNEED) }()
+	for at := int64(0); at < size && ctx.Err() == nil; at += chunk {
+		if data, err := unix.Seek(int(from.Fd()), at, unix.SEEK_DATA); err == unix.ENXIO {
+			break
+		} else if err == nil { // a device has no holes
+			at = data - data%chunk
+		}
+		part := buffer[:min(chunk, size-at)]
+		if _, err := from.ReadAt(part, at); err != nil {
+			return err
+		}
+		if bytes.Equal(part, zeros[:len(part)]) {
+			continue
+		}
+		if _, err := to.WriteAt(part, at); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}

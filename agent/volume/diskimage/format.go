@@ -1,0 +1,72 @@
+package diskimage
+
+import (
+	"fmt"
+	"os"
+	"strings"
+)
+
+// The types of file systems.
+const Ext4, XFS = "ext4", "xfs"
+
+// ext4Features are pinned, so that every node can mount a volume that a newer mkfs has made.
+const ext4Features = "none,has_journal,ext_attr,resize_inode,dir_index,filetype,extent,64bit,flex_bg,sparse_super,large_file," +
+	"huge_file,dir_nlink,extra_isize,metadata_csum"
+
+// xfsFeatures are pinned in the same way. Linux 5.10 mounts the result.
+const xfsFeatures = "-m:crc=1 -m:finobt=1 -m:reflink=1 -m:bigtime=1 -m:inobtcount=1 -m:rmapbt=0 -m:metadir=0 " +
+	"-i:sparse=1 -i:nrext64=0 -i:exchange=0 -n:parent=0"
+
+// Check returns an error that names the package to install, unless this machine can make and grow such file systems.
+func Check(fsType string) error {
+	switch fsType {
+	case Ext4:
+		return need("e2fsprogs", "mkfs.ext4", "e2fsck", "resize2fs")
+	case XFS:
+		return need("xfsprogs", "mkfs.xfs", "xfs_growfs")
+	}
+	return fmt.Errorf("the file system %q is unknown; use ext4 or xfs", fsType)
+}
+
+// Format makes a file system that fills an image or a device.
+func Format(path, fsType string) error {
+	if err := Check(fsType); err != nil {
+		return err
+	}
+	if fsType == XFS {
+		usage, _ := output("mkfs.xfs") // it fails for lack of a device
+		return run("mkfs.xfs", append(knownFeatures(usage), "-q", "-f", "-K", "-b", "size=4096", "-s", "size=512", path)...)
+	}
+	extended := "nodiscard"
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+		extended += ",lazy_itable_init=0" // zeroing a file writes no data, and spares the kernel that work
+	}
+	return run("mkfs.ext4", "-q", "-F", "-b", "4096", "-I", "256", "-i", "16384", "-m", "0", "-e", "remount-ro",
+		"-O", ext4Features, "-E", extended, path)
+}
+
+// knownFeatures leaves out the features that an older mkfs.xfs lacks in its usage.
+func knownFeatures(usage string) (args []string) {
+	for feature := range strings.FieldsSeq(xfsFeatures) {
+		flag, setting, _ := strings.Cut(feature, ":")
+		if name, _, _ := strings.Cut(setting, "="); strings.Contains(usage, name+"=") {
+			args = append(args, flag, setting)
+		}
+	}
+	return args
+}
+
+// Formatted reports whether Format has finished on a device. mkfs.ext4 writes its magic number last, and mkfs.xfs clears a flag.
+func Formatted(device string) (bool, error) {
+	const ext4Magic, xfsInProgress = 1080, 126 // offsets
+	f, err := os.Open(device)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	head := make([]byte, 2048)
+	if _, err := f.ReadAt(head, 0); err != nil {
+		return false, err
+	}
+	return string(head[ext4Magic:][:2]) == "\x53\xef" || string(head[:4]) == "XFSB" && head[xfsInProgress] == 0, nil
+}

@@ -1,0 +1,125 @@
+package diskimage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
+)
+
+// noCopyOnWrite is FS_NOCOW_FL. Without it, btrfs needs new blocks for each overwrite.
+const noCopyOnWrite = 0x00800000
+
+// Create makes an image of size bytes. fill gets the image under a temporary name, while it is all zeros.
+// After an error, nothing is left.
+func Create(path string, size int64, fill func(*os.File) error) error {
+	f, err := createAnew(path + datadir.HalfSuffix)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err = reserve(f, 0, size); err == nil {
+		failpoint.Here(failpoint.DiskImageAllocated)
+		err = fill(f)
+	}
+	if err == nil {
+		failpoint.Here(failpoint.DiskImageFilled)
+		err = finish(f, size)
+	}
+	if err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return datadir.Sync(filepath.Dir(path))
+}
+
+// createAnew makes a new inode, because a killed agent's mkfs may still write to the old one.
+func createAnew(path string) (*os.File, error) {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
+		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) // other file systems refuse it
+	}
+	return f, nil
+}
+
+// finish fills the holes that some versions of mkfs punch, and writes the image to the disk.
+func finish(f *os.File, size int64) error {
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // the loop device does not use the cache
+	var host unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &host) == nil && host.Type == unix.XFS_SUPER_MAGIC && Reserved(f.Name()) >= size {
+		return nil // XFS demands free space also for a range that is allocated
+	}
+	if err := reserve(f, 0, size); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+// reserve allocates the blocks first, so the file is never longer than its reservation.
+func reserve(f *os.File, from, to int64) error {
+	err := error(unix.EINTR)
+	for err == unix.EINTR {
+		err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, from, to-from)
+	}
+	if err == unix.EOPNOTSUPP || err == nil && Reserved(f.Name()) < to-from {
+		return fmt.Errorf("the file system of %s cannot reserve space; use ext4, XFS or btrfs for the data folder", f.Name())
+	}
+	if err != nil {
+		return fmt.Errorf("reserve %d MiB for %s: %w", (to-from)>>20, f.Name(), err)
+	}
+	return f.Truncate(to)
+}
+
+// Extend makes an image longer. It never shortens one. After an error, the image is as it was.
+func Extend(path string, size int64) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	old, err := f.Seek(0, io.SeekEnd)
+	if err != nil || old >= size {
+		return err
+	}
+	if err := reserve(f, old, size); err != nil {
+		return errors.Join(err, f.Truncate(old))
+	}
+	return f.Sync()
+}
+
+// Size returns the length of an image or of a block device.
+func Size(path string) (int64, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return f.Seek(0, io.SeekEnd)
+}
+
+// Reserved returns the bytes that a file takes on the host. A missing file takes none.
+func Reserved(path string) int64 {
+	var stat unix.Stat_t
+	if unix.Stat(path, &stat) != nil {
+		return 0
+	}
+	return stat.Blocks * 512
+}

@@ -1,0 +1,118 @@
+package diskimage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
+)
+
+// notForFileSystem are the options of mount(8) that belong to one mount point, or to mount(8) itself.
+const notForFileSystem = "ro rw suid nosuid dev nodev exec noexec atime noatime diratime nodiratime relatime norelatime strictatime " +
+	"defaults auto noauto nofail _netdev"
+
+// Mount repairs the file system on a device if it must, and mounts it for writing. Options of mount points, such as ro, are ignored.
+func Mount(device, dir, fsType string, options []string) error {
+	if fsType == Ext4 {
+		if err := checkExt4(device, "-p"); err != nil {
+			return err
+		}
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	config, err := unix.Fsopen(fsType, unix.FSOPEN_CLOEXEC)
+	if err != nil {
+		return fmt.Errorf("the kernel cannot mount %s: %w; run modprobe %s", fsType, err, fsType)
+	}
+	defer unix.Close(config)
+	if fsType == XFS {
+		options = append(slices.Clone(options), "nouuid") // a clone has the UUID of its source
+	}
+	for option := range strings.SplitSeq(strings.Join(options, ","), ",") {
+		if err := setOption(config, option); err != nil {
+			return fmt.Errorf("%s refuses the mount option %q: %w; correct the mountOptions of the PersistentVolume", fsType, option, err)
+		}
+	}
+	if err = unix.FsconfigSetString(config, "source", device); err == nil {
+		err = unix.FsconfigCreate(config)
+	}
+	if err != nil {
+		return fmt.Errorf("mount %s as %s with the options %q: %w; dmesg on the node has the reason", device, fsType, options, err)
+	}
+	mount, err := unix.Fsmount(config, unix.FSMOUNT_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("mount %s: %w", device, err)
+	}
+	defer unix.Close(mount)
+	return os.NewSyscallError("mount at "+dir, unix.MoveMount(mount, "", unix.AT_FDCWD, dir, unix.MOVE_MOUNT_F_EMPTY_PATH))
+}
+
+func setOption(config int, option string) error {
+	if option == "" || slices.Contains(strings.Fields(notForFileSystem), option) {
+		return nil
+	}
+	if key, value, ok := strings.Cut(option, "="); ok {
+		return unix.FsconfigSetString(config, key, value)
+	}
+	return unix.FsconfigSetFlag(config, option)
+}
+
+// Unmount undoes Mount, if dir is mounted. It removes dir, which also ends the copies of the mount in other mount namespaces.
+func Unmount(dir string) error {
+	if mounts.At(dir) {
+		Thaw(dir) // a frozen file system would keep its device
+		if err := unix.Unmount(dir, unix.UMOUNT_NOFOLLOW); err != nil {
+			return fmt.Errorf("unmount %s: %w", dir, err)
+		}
+	}
+	if err := os.Remove(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func checkExt4(device, flags string) error {
+	if err := Check(Ext4); err != nil {
+		return err
+	}
+	const repaired, damaged = 3, 4 // the last exit code of a repair, and that of errors that are left
+	err := run("e2fsck", flags, device)
+	switch exit, ok := errors.AsType[*exec.ExitError](err); {
+	case ok && exit.ExitCode() > 0 && exit.ExitCode() <= repaired:
+		return nil
+	case ok && exit.ExitCode() == damaged:
+		return fmt.Errorf("the file system is damaged; copy the disk image, and repair it with e2fsck: %w", err)
+	}
+	return err
+}
+
+// GrowsMounted reports whether the kernel lets this process grow a mounted file system. ext4 demands CAP_SYS_RESOURCE.
+func GrowsMounted(fsType string) bool {
+	var sets [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+	return fsType != Ext4 || err == nil && sets[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0
+}
+
+// Grow makes a file system fill its device. It must be mounted at dir if GrowsMounted, and unmounted otherwise. Grow may be repeated.
+func Grow(device, dir, fsType string) error {
+	if err := Check(fsType); err != nil {
+		return err
+	}
+	if fsType == XFS {
+		return run("xfs_growfs", "-d", dir)
+	}
+	if !GrowsMounted(fsType) {
+		if err := checkExt4(device, "-fp"); err != nil {
+			return err
+		}
+	}
+	return run("resize2fs", device)
+}

@@ -1,0 +1,47 @@
+package diskimage
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+func need(pkg string, programs ...string) error {
+	for _, name := range programs {
+		if _, err := exec.LookPath(name); err != nil {
+			return fmt.Errorf("%s is missing; install the package %s", name, pkg)
+		}
+	}
+	return nil
+}
+
+// run returns the end of a failed program's output in its error.
+func run(program string, args ...string) error {
+	text, err := output(program, args...)
+	if err == nil {
+		return nil
+	}
+	text, _, _ = strings.Cut(text, "Usage:")
+	text = strings.Join(strings.Fields(text), " ")
+	return fmt.Errorf("%s: %w: %s", program, err, strings.ToValidUTF8(text[max(0, len(text)-400):], ""))
+}
+
+// output gives the program its own session, and a file instead of a pipe. So no signal ends it together with the agent.
+func output(program string, args ...string) (string, error) {
+	fd, err := unix.MemfdCreate(program, unix.MFD_CLOEXEC)
+	if err != nil {
+		return "", err
+	}
+	out := os.NewFile(uintptr(fd), program)
+	defer out.Close()
+	cmd := exec.Command(program, args...)
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Setsid: true}
+	err = cmd.Run()
+	text, _ := io.ReadAll(io.NewSectionReader(out, 0, 1<<20))
+	return string(text), err
+}
