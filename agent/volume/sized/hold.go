@@ -1,0 +1,113 @@
+package sized
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+)
+
+// holdKind says what a holder does. Only readers share a volume.
+type holdKind int
+
+const (
+	holdToRead holdKind = iota
+	holdToWrite
+	holdImage
+)
+
+var errHeld = errors.New("the volume is being moved, exported or imported")
+
+// Hold opens a volume or a volume snapshot without a pod. path is the folder that pods see, or the block device. The holder
+// writes only with write. It closes its files before release, which fails if the volume was aborted meanwhile.
+func (m *Manager) Hold(ctx context.Context, name string, write bool) (path string, release func() error, err error) {
+	kind := holdToRead
+	if write {
+		kind = holdToWrite
+	}
+	check := func(v *volume, record *copies.VolumeCopies) error {
+		switch {
+		case write && record.Spec.Snapshot:
+			return errors.New("a volume snapshot cannot be changed")
+		case moving(record):
+			return errHeld
+		}
+		return v.checkServes(record)
+	}
+	return m.hold(ctx, name, kind, check, func(v *volume, record *copies.VolumeCopies) (string, error) { return v.serve(ctx, record) })
+}
+
+// HoldImage returns the Current or Joining disk image of a volume without a Mirror. Until release, it is not mounted and does not grow.
+func (m *Manager) HoldImage(ctx context.Context, name string) (file string, release func() error, err error) {
+	check := func(v *volume, record *copies.VolumeCopies) error {
+		if record.Spec.Mirror != nil || m.obsolete(record) {
+			return errors.New("this node's copy is replicated, replaced or deleted")
+		}
+		return v.checkMade(record)
+	}
+	return m.hold(ctx, name, holdImage, check, func(v *volume, _ *copies.VolumeCopies) (string, error) { return v.image, nil })
+}
+
+func (m *Manager) hold(ctx context.Context, name string, kind holdKind, check func(*volume, *copies.VolumeCopies) error,
+	open func(*volume, *copies.VolumeCopies) (string, error)) (path string, release func() error, err error) {
+	h := &holder{}
+	path, err = m.withRecord(ctx, name, func(v *volume, record *copies.VolumeCopies) (string, error) {
+		if err := check(v, record); err != nil {
+			return "", err
+		}
+		if err := h.begin(v, kind); err != nil {
+			return "", err
+		}
+		return open(v, record)
+	})
+	if err != nil {
+		_ = h.end()
+		return "", nil, err
+	}
+	return path, h.end, nil
+}
+
+// holder is one hold. Its end can come before its beginning, if the caller has given up.
+type holder struct {
+	mu    sync.Mutex
+	v     *volume // nil unless it is held; guarded by mu
+	ended bool    // guarded by mu
+}
+
+func (h *holder) begin(v *volume, kind holdKind) (err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v.locked(func() {
+		switch {
+		case h.ended:
+			err = context.Canceled
+		case v.aborted:
+			err = ErrAborted
+		case v.podCount() > 0:
+			err = errors.New("a pod uses the volume; stop the pod first")
+		case v.holds > 0 && (kind != holdToRead || v.holdKind != holdToRead):
+			err = errHeld
+		default:
+			h.v, v.holds, v.holdKind = v, v.holds+1, kind
+		}
+	})
+	return err
+}
+
+// end leaves the closing to the worker.
+func (h *holder) end() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v := h.v
+	if h.v, h.ended = nil, true; v == nil {
+		return nil
+	}
+	err := v.checkAborted()
+	v.locked(func() {
+		v.holds--
+		v.m.wakeCopiers(v.name)
+	})
+	v.wake.raise()
+	return err
+}

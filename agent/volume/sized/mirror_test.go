@@ -1,0 +1,140 @@
+package sized_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/volume/diskimage"
+	"github.com/holt-project/holt/agent/volume/sized"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/linux/loop"
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+// mirror has no peer. Its device is the image's loop device.
+type mirror struct {
+	dir                  string
+	kept                 atomic.Pointer[copies.VolumeCopies]
+	waits, stuck         atomic.Bool // Open and Close fail
+	closes, drops, kills atomic.Int32
+}
+
+func (m *mirror) Keep(record *copies.VolumeCopies) { m.kept.Store(record) }
+
+func (m *mirror) Open(_ context.Context, name string) (string, error) {
+	if m.waits.Load() {
+		return "", errors.New("the peer is away")
+	}
+	device, err := loop.Attach(filepath.Join(m.dir, name, "image"))
+	return device, errors.Join(err, loop.Resize(device))
+}
+
+func (m *mirror) Close(_ context.Context, name string) error {
+	if m.closes.Add(1); m.stuck.Load() {
+		return errors.New("the device is busy")
+	}
+	return loop.Detach(filepath.Join(m.dir, name, "image"))
+}
+
+func (m *mirror) Drop(context.Context, string) error { m.drops.Add(1); return nil }
+
+func newMirrorNode(t *testing.T) (*node, *mirror) {
+	m := &mirror{}
+	n := newNode(t, "ext4", 128*mib, func(c *sized.Config) {
+		m.dir, c.Mirror, c.Kill = c.Dir, m, func(types.UID) error { m.kills.Add(1); return nil }
+	})
+	n.Create("v", replicated(""))
+	n.await("the mirror has the record", func() bool { return m.kept.Load() != nil })
+	return n, m
+}
+
+func replicated(source string) copies.Spec {
+	return copies.Spec{Request: 16 * mib, FSType: "ext4", Source: source, Mirror: &copies.Mirror{Primary: here},
+		Copies: []copies.Copy{{Node: here, ID: 1, State: copies.Current}, {Node: "there", ID: 2, State: copies.Stale}}}
+}
+
+func TestAReplicatedVolumeIsFormattedOnceThroughItsMirror(t *testing.T) {
+	n, m := newMirrorNode(t)
+	if formatted, _ := diskimage.Formatted(n.ImagePath("v")); formatted || m.kept.Load().Spec.Capacity > 0 {
+		t.Fatal("the image was formatted behind the mirror")
+	}
+	m.waits.Store(true)
+	_, err := n.tryUse("a", "v")
+	if n.wantError(err, "the peer is away"); !n.Used("v") || m.closes.Load() > 0 {
+		t.Fatal("a waiting pod does not keep the volume")
+	}
+	m.waits.Store(false)
+	if n.write(n.use("a", "v"), "kept", 0); n.Spec("v").Capacity != 16*mib {
+		t.Fatal("a pod writes before the record has a Capacity")
+	}
+	n.make("snapshot", copies.Spec{Request: 16 * mib, FSType: "ext4", Source: "v", Snapshot: true, MayPause: true})
+	n.make("restored", replicated("snapshot"))
+	n.wantText(n.use("b", "restored"), "kept")
+	n.release("a", "v")
+
+	// As on the peer, after a restore of the first record.
+	n.Stop()
+	testkit.Must(t, os.Remove(filepath.Join(n.Dir("v"), "copy.json")))
+	n.Create("v", replicated(""))
+	n.resize("v", 32*mib)
+	n.Start(true)
+	n.wantText(n.use("a", "v"), "kept")
+	n.awaitCapacity("v", 32*mib)
+}
+
+func TestAnAbortedVolumeIsClosedBeforeItsNextPod(t *testing.T) {
+	n, m := newMirrorNode(t)
+	n.use("a", "v")
+	n.use("b", "v")
+	if testkit.Must(t, n.Abort("v")); m.kills.Load() != 2 {
+		t.Fatalf("%d pods were killed", m.kills.Load())
+	}
+	n.Start(true)
+	if n.Aborted("a") != "v" || n.Aborted("c") != "" {
+		t.Fatal("the next agent does not know the aborted pods")
+	}
+	n.release("a", "v")
+	n.refuses("v", sized.ErrAborted.Error())
+	m.stuck.Store(true)
+	n.wantError(n.Release(t.Context(), "b", "v"), "the device is busy")
+	n.refuses("v", "the device is busy")
+	m.stuck.Store(false)
+	n.release("b", "v")
+
+	_, release, err := n.Hold(t.Context(), "v", true)
+	testkit.Must(t, errors.Join(err, n.Abort("v")))
+	n.wantError(release(), sized.ErrAborted.Error())
+	if n.use("c", "v"); n.Aborted("c") != "" {
+		t.Error("a new pod is aborted")
+	}
+}
+
+func TestAReplacedCopyBeginsAnewOrIsRemoved(t *testing.T) {
+	n, m := newMirrorNode(t)
+	n.use("a", "v")
+	metadata := filepath.Join(n.Dir("v"), "metadata")
+	n.write(metadata, "old", 0)
+	n.Change("v", func(v *copies.VolumeCopies) { v.Spec.On("there").Size = 24 * mib; v.Spec.AcceptLoss("there", "") })
+	n.await("the lost volume's pod is killed", func() bool { return m.kills.Load() > 0 && m.drops.Load() > 0 })
+	n.wantText(metadata, "old")
+	n.release("a", "v")
+	n.await("the copy is as large as its peer", func() bool { return n.Spec("v").On(here).Size == 24*mib })
+	_, err := os.Stat(metadata)
+	if formatted, _ := diskimage.Formatted(n.ImagePath("v")); formatted || err == nil {
+		t.Error("the new copy has the old files")
+	}
+	n.refuses("v", "copy is Stale")
+
+	drops := m.drops.Load()
+	n.Change("v", func(v *copies.VolumeCopies) { v.Spec.Replace(here, "third", "") })
+	n.await("the Retired copy is dropped", func() bool { return m.drops.Load() > drops })
+	n.wantReserved("v")
+	n.Change("v", func(v *copies.VolumeCopies) { v.Spec.ConfirmPeer("there") })
+	n.awaitRemoved("v")
+}

@@ -1,0 +1,256 @@
+package sized
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/volume/diskimage"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
+)
+
+// Use is a pod's request for a volume.
+type Use struct {
+	Pod  types.UID
+	Name string
+	// Options are the mountOptions. The first pod's options hold for the file system until the last pod has left.
+	Options []string
+	// Block is for volumeMode Block, and Alone for ReadWriteOncePod.
+	Block, Alone bool
+}
+
+type podUse struct {
+	aborted bool
+	// leaving says that the pod has ended, and waits only for the volume to be closed.
+	leaving bool
+}
+
+var errNoCopy = errors.New("this node has no copy of the volume; holt volume list shows where it is")
+
+// Use opens a volume for a pod, and returns the folder or the block device to bind. The caller repeats it after an error.
+// Release must follow, also after an error.
+func (m *Manager) Use(ctx context.Context, use Use) (path string, err error) {
+	return m.withRecord(ctx, use.Name, func(v *volume, record *copies.VolumeCopies) (string, error) {
+		switch {
+		case record.Spec.Snapshot:
+			return "", errors.New("it is a volume snapshot; make a claim with it as dataSource")
+		case moving(record):
+			return "", errors.New("the volume is being moved to another node")
+		case use.Block != (record.Spec.FSType == ""):
+			return "", errors.New("its volumeMode is not that of the disk image")
+		}
+		if err := v.checkServes(record); err != nil {
+			return "", err
+		}
+		if err := v.addPod(use); err != nil {
+			return "", err
+		}
+		failpoint.Here(failpoint.DiskImageUseNoted)
+		if err := v.note(func(s *state) { s.Options = strings.Join(use.Options, ",") }); err != nil {
+			return "", err
+		}
+		return v.serve(ctx, record)
+	})
+}
+
+// withRecord calls f in the volume's turn, with the record as a server has it now. The record has a copy on this node.
+func (m *Manager) withRecord(ctx context.Context, name string, f func(*volume, *copies.VolumeCopies) (string, error)) (string, error) {
+	v, err := m.awaitImage(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	defer v.wake.raise()
+	return inTurn(ctx, v, func() (string, error) {
+		record, err := m.read(ctx, name)
+		if err != nil {
+			return "", err
+		}
+		if err := v.closeIfUnused(ctx); err != nil && err != errPending { // the mount of an earlier agent may be an aborted one
+			return "", err
+		}
+		return f(v, record)
+	})
+}
+
+func (m *Manager) read(ctx context.Context, name string) (*copies.VolumeCopies, error) {
+	record, err := m.cfg.API.Get(ctx, name)
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) || err == nil && m.own(record) == nil {
+		return nil, errNoCopy
+	}
+	return record, err
+}
+
+// awaitImage gives the worker of a new volume some time, which spares the first pod a Warning and a pause.
+func (m *Manager) awaitImage(ctx context.Context, name string) (*volume, error) {
+	v, record := m.find(name)
+	if m.own(record) == nil {
+		if _, err := m.read(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	for end := time.Now().Add(patience); ; v, record = m.find(name) {
+		if own := m.own(record); own != nil && (own.Size > 0 || own.Problem != "" || time.Now().After(end)) {
+			return v, nil
+		}
+		if time.Now().After(end) || !sleep.For(ctx, 10*time.Millisecond) {
+			return nil, cmp.Or(ctx.Err(), errors.New("the agent's watch has not delivered the volume's record yet"))
+		}
+	}
+}
+
+// checkMade fails unless the node's copy has its image.
+func (v *volume) checkMade(record *copies.VolumeCopies) error {
+	switch own := v.m.own(record); {
+	case record.DeletionTimestamp != nil:
+		return errors.New("the volume is being deleted")
+	case own.Size == 0:
+		return errors.New(cmp.Or(own.Problem, "its disk image is being made"))
+	case record.Spec.Mirror != nil && own.Failed:
+		return errors.New(cmp.Or(own.Problem, "its disk has failed"))
+	}
+	_, err := v.imageSize(record)
+	return err
+}
+
+// checkServes fails unless the node's copy has the volume's data.
+func (v *volume) checkServes(record *copies.VolumeCopies) error {
+	if state := v.m.own(record).State; state != copies.Current {
+		return fmt.Errorf("this node's copy is %s, and may lack writes; holt volume list shows where the volume is", state)
+	}
+	return v.checkMade(record)
+}
+
+// serve opens the volume for a pod or a holder.
+func (v *volume) serve(ctx context.Context, record *copies.VolumeCopies) (path string, err error) {
+	if path, err = v.open(ctx, record); err != nil {
+		return "", err
+	}
+	if diskimage.GrowsMounted(record.Spec.FSType) {
+		_ = v.growFileSystem(record, path) // the worker repeats it, and reports
+	}
+	if record.Spec.Capacity == 0 { // before the first write, so that no node formats the volume again
+		if record, err = v.m.read(ctx, v.name); err == nil {
+			err = v.report(ctx, record, v.m.own(record).Size, "", nil)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	if record.Spec.FSType != "" {
+		path = filepath.Join(v.mountDir, dataFolder)
+	}
+	return path, v.checkAborted()
+}
+
+func (v *volume) addPod(use Use) error {
+	v.m.mu.Lock()
+	defer v.m.mu.Unlock()
+	_, known := v.pods[use.Pod]
+	switch {
+	case v.aborted:
+		return ErrAborted
+	case known:
+	case v.holds > 0:
+		return errHeld
+	case use.Alone && v.podCount() > 0:
+		return errors.New("another pod uses the volume, which has the access mode ReadWriteOncePod")
+	default:
+		if err := os.WriteFile(v.file(podPrefix+string(use.Pod)), nil, 0o600); err != nil {
+			return err
+		}
+	}
+	v.pods[use.Pod] = podUse{}
+	return nil
+}
+
+// Release ends a pod's use of a volume. The caller has removed the pod's mount. The last pod closes the volume.
+func (m *Manager) Release(ctx context.Context, pod types.UID, name string) error {
+	v, _ := m.find(name)
+	if v == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*patience)
+	defer cancel()
+	defer v.wake.raise()
+	_, err := inTurn(ctx, v, func() (any, error) {
+		v.locked(func() {
+			if use, ok := v.pods[pod]; ok {
+				v.pods[pod] = podUse{aborted: use.aborted, leaving: true}
+			}
+		})
+		v.keepUntil = time.Time{}
+		if err := v.closeIfUnused(ctx); err != nil {
+			return nil, err
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		err := cmp.Or(removeFile(v.file(podPrefix+string(pod))), removeFile(v.file(abortedPrefix+string(pod))))
+		if err == nil {
+			delete(v.pods, pod)
+			m.wakeCopiers(name)
+		}
+		return nil, err
+	})
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errors.New("the volume's device does not answer")
+	}
+	return err
+}
+
+// Uses returns the volumes that a pod has asked for and has not released.
+func (m *Manager) Uses(pod types.UID) (names []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, v := range m.volumes {
+		if _, ok := v.pods[pod]; ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Pods returns all pods for which Uses is not empty. A pod may be listed twice.
+func (m *Manager) Pods() (pods []types.UID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, v := range m.volumes {
+		for uid := range v.pods {
+			pods = append(pods, uid)
+		}
+	}
+	return pods
+}
+
+// Used reports whether a volume is mounted, held, or wanted by a pod. It is false before Mirror.Close is called.
+func (m *Manager) Used(name string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	v := m.volumes[name]
+	return v != nil && (v.active || v.holds > 0 || v.podCount() > 0)
+}
+
+func (v *volume) users() (pods, holds int) {
+	v.m.mu.Lock()
+	defer v.m.mu.Unlock()
+	return v.podCount(), v.holds
+}
+
+// podCount needs Manager.mu.
+func (v *volume) podCount() (n int) {
+	for _, use := range v.pods {
+		if !use.leaving {
+			n++
+		}
+	}
+	return n
+}
