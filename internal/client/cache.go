@@ -29,6 +29,9 @@ const (
 	maxRetry = 3 * time.Second
 )
 
+// absentRetry is the pause before an optional resource is asked for again.
+const absentRetry = 10 * time.Second
+
 // pointer is the pointer type of an API type.
 type pointer[T any] interface {
 	*T
@@ -37,6 +40,9 @@ type pointer[T any] interface {
 
 // Cache is a local copy of a collection, kept by list and watch.
 type Cache[T any, P pointer[T]] struct {
+	// Optional says that older servers lack the resource. The cache then waits for it quietly. It must be set before Run.
+	Optional bool
+
 	client   *Client
 	resource schema.GroupVersionResource
 	field    string
@@ -135,6 +141,9 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 		level := slog.LevelWarn
 		if errors.Is(err, io.EOF) {
 			level = slog.LevelDebug // servers end watches that are old
+		}
+		if c.Optional && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
+			level, pause = slog.LevelDebug, absentRetry
 		}
 		c.log.Log(ctx, level, "watch ended; it is resumed", "resource", c.resource.Resource, "error", err)
 		sleep.For(ctx, pause/2+rand.N(pause))
