@@ -39,10 +39,27 @@ func (g *Group) Kill(ctx context.Context) error {
 	}
 }
 
+// SendKill sends SIGKILL to every process of the group and below it, and waits for no process to end.
+// A process with that signal cannot fork, so the rounds end.
+func (g *Group) SendKill() error {
+	for sent := map[int]bool{}; ; {
+		pids, err := g.Processes()
+		if pids = slices.DeleteFunc(pids, func(pid int) bool { return sent[pid] }); err != nil || len(pids) == 0 {
+			return errors.Join(err, g.thaw())
+		}
+		for _, pid := range pids {
+			if err := g.killOne(pid, 0); err != nil {
+				return err
+			}
+			sent[pid] = true
+		}
+	}
+}
+
 // killEach is one round of killing. It fails if the context leaves no time for another round.
 func (g *Group) killEach(ctx context.Context, pids []int) error {
 	for _, pid := range pids {
-		if err := g.killOne(pid); err != nil {
+		if err := g.killOne(pid, pidfdWait); err != nil {
 			return err
 		}
 	}
@@ -55,7 +72,7 @@ func (g *Group) killEach(ctx context.Context, pids []int) error {
 // killOne kills one process if it still belongs to the group, and waits a while
 // for its end. The descriptor is taken before membership is looked up again: a
 // number that has meanwhile gone to a stranger is then seen, and spared.
-func (g *Group) killOne(pid int) error {
+func (g *Group) killOne(pid int, wait time.Duration) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
 		return nil
@@ -72,7 +89,7 @@ func (g *Group) killOne(pid int) error {
 		return fmt.Errorf("cgroup: kill %d: %w", pid, err)
 	}
 	poll := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
-	if _, err := unix.Poll(poll, int(pidfdWait.Milliseconds())); err != nil && !errors.Is(err, unix.EINTR) {
+	if _, err := unix.Poll(poll, int(wait.Milliseconds())); err != nil && !errors.Is(err, unix.EINTR) {
 		return fmt.Errorf("cgroup: wait for %d: %w", pid, err)
 	}
 	return nil
