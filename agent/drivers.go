@@ -12,6 +12,7 @@ import (
 type drivers struct {
 	devices *devices.Manager
 	csi     *csi.Node
+	sized   *sizedVolumes
 	watcher plugins.Watcher
 }
 
@@ -26,7 +27,12 @@ func newDrivers(cfg *Config, cluster *cluster, desired *desired) (*drivers, erro
 	}
 	volumes := csi.Open(csi.Config{Name: cfg.Name, Paths: cfg.paths, API: cluster.api, Cached: cluster.ownNode, Event: cluster.events.Record,
 		Log: cfg.Log})
-	return &drivers{devices: devs, csi: volumes, watcher: plugins.Watcher{Dir: cfg.paths.PluginRegistry(), OnMachine: cfg.paths.OnMachine, Log: cfg.Log,
+	images, err := newSizedVolumes(cfg, cluster)
+	if err != nil {
+		return nil, err
+	}
+	return &drivers{devices: devs, csi: volumes, sized: images, watcher: plugins.Watcher{
+		Dir: cfg.paths.PluginRegistry(), OnMachine: cfg.paths.OnMachine, Log: cfg.Log,
 		Handlers: map[string]plugins.Handler{"CSIPlugin": volumes, "DevicePlugin": devs.Plugins, "DRAPlugin": devs.Claims},
 	}}, nil
 }
@@ -34,5 +40,6 @@ func newDrivers(cfg *Config, cluster *cluster, desired *desired) (*drivers, erro
 func (d *drivers) start(t *tasks) {
 	t.start(d.devices.Run)
 	t.start(d.csi.Run)
+	d.sized.start(t)
 	t.start(d.watcher.Run)
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/holt-project/holt/agent/static"
 	"github.com/holt-project/holt/agent/stats"
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/linux/slowness"
@@ -30,7 +30,7 @@ type health struct {
 	slow     slowness.Condition
 }
 
-func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Manager, drivers *csi.Node, images *image.Store,
+func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Manager, drivers *drivers, images *image.Store,
 	traffic *traffic) (*health, error) {
 	meter := stats.New(stats.Config{
 		Node: cfg.Name, Data: cfg.DataDir, Images: cfg.data("images"), Pods: cluster.Pods,
@@ -57,7 +57,7 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 	return &health{meter: meter, eviction: evictor, shutdown: down, traffic: traffic}, nil
 }
 
-func claimsOf(pod *corev1.Pod, manager *pods.Manager, drivers *csi.Node) (claims []stats.Claim) {
+func claimsOf(pod *corev1.Pod, manager *pods.Manager, drivers *drivers) (claims []stats.Claim) {
 	for i := range pod.Spec.Volumes {
 		v := &pod.Spec.Volumes[i]
 		name, _ := volume.ClaimName(pod, v)
@@ -65,8 +65,9 @@ func claimsOf(pod *corev1.Pod, manager *pods.Manager, drivers *csi.Node) (claims
 			continue
 		}
 		claim := stats.Claim{Volume: v.Name, Name: name, Dir: manager.VolumeDir(pod.UID, v.Name)}
-		if published := volume.CSIName(claim.Dir); published != "" {
-			claim.Usage = func(ctx context.Context) (*nodestats.FS, error) { return drivers.Usage(ctx, pod.UID, published) }
+		published := volume.CSIName(claim.Dir)
+		if claim.Whole = slices.Contains(drivers.sized.Uses(pod.UID), published); published != "" && !claim.Whole {
+			claim.Usage = func(ctx context.Context) (*nodestats.FS, error) { return drivers.csi.Usage(ctx, pod.UID, published) }
 		}
 		claims = append(claims, claim)
 	}

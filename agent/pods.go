@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -51,9 +52,11 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 		RuntimeHandler: cluster.RuntimeHandler, Certificates: cluster.API, Node: nodeSource{cluster},
 		Images: image.Importing{Store: images, Folder: cfg.ImportDir}, Users: images,
 		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit, CSI: drivers.csi,
-		Devices: drivers.devices, Holders: append(drivers.devices.Holders(), drivers.csi.Holders()...),
+		Sized: drivers.sized.Manager, Devices: drivers.devices,
+		Holders: slices.Concat(drivers.devices.Holders(), drivers.csi.Holders(), drivers.sized.Pods()),
 	}, cfg.Log)
-	health, err = newHealth(cfg, cluster, desired, manager, drivers.csi, images, traffic)
+	drivers.sized.kill = manager.Kill
+	health, err = newHealth(cfg, cluster, desired, manager, drivers, images, traffic)
 	return &workloads{manager, permits, health}, err
 }
 

@@ -178,3 +178,13 @@ func Kept(thresholds []Threshold, capacity corev1.ResourceList) corev1.ResourceL
 	}
 	return out
 }
+
+// DiskHeadroom returns the bytes that must stay available on the disk of the data folder, so that no threshold is met.
+func DiskHeadroom(thresholds []Threshold, capacity int64) (bytes int64) {
+	for _, t := range thresholds {
+		if kinds[t.Signal].resource == corev1.ResourceEphemeralStorage {
+			bytes = max(bytes, t.Value.Of(capacity)+t.Reclaim.Of(capacity))
+		}
+	}
+	return bytes
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/csi"
+	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -79,6 +80,8 @@ type Parts struct {
 	Certificates volume.Certificates
 	// CSI is needed only by pods with CSI volumes.
 	CSI *csi.Node
+	// Sized is needed only by pods with volumes that are disk images.
+	Sized *sized.Manager
 	// RuntimeHandler is the handler that a RuntimeClass names. Errors are the API's. Nil knows no class.
 	RuntimeHandler func(ctx context.Context, class string) (string, error)
 	// Node has the labels, taints and extended resources that new pods must fit. Nil checks none of these.
@@ -87,7 +90,7 @@ type Parts struct {
 	Admit func(*corev1.Pod) (reason, message string)
 	// Permits is asked before a pod's sandbox is made. Nil permits everything.
 	Permits Permits
-	// Devices may be nil. Holders are the pods that have devices or CSI volumes at the start; their folders may be lost.
+	// Devices may be nil. Holders are the pods that have devices, CSI volumes or disk images at the start; their folders may be lost.
 	Devices Devices
 	Holders []types.UID
 	// Synced is closed when Sources has all that is desired. Before, pods that it does not have are left as they are.

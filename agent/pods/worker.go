@@ -53,8 +53,8 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 	retry := backoff{first: m.cfg.Timing.Retry, most: m.cfg.Timing.RetryMax}
 	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}, deadline: loadShimDeadline(state.runs, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
-	shared := volume.Node{Source: m.parts.Sources, Certificates: m.parts.Certificates, CSI: m.parts.CSI, Paths: m.cfg.Paths,
-		Observe: m.metrics.volumeSetUp}
+	shared := volume.Node{Source: m.parts.Sources, Certificates: m.parts.Certificates, CSI: m.parts.CSI, Sized: m.parts.Sized,
+		Paths: m.cfg.Paths, Observe: m.metrics.volumeSetUp}
 	volumes := &volumeKeeper{state: state, cfg: &m.cfg, refresh: &m.refresh, set: volume.New(shared, uid, box.files.volumes(), state.wakeUp, log)}
 	writer := &statusWriter{cluster: m.parts.Cluster, log: log, settled: state.wakeUp, kick: make(chan struct{}, 1), retry: retry}
 	images := &puller{
@@ -180,6 +180,7 @@ func (w *worker) step(ctx, syncCtx context.Context) (time.Duration, error) {
 
 // syncPod takes one step for a pod that is to run, or begins its termination. shimErr says why the shim did not answer.
 func (w *worker) syncPod(ctx context.Context, pod *corev1.Pod, gone bool, shimErr error) (time.Duration, error) {
+	w.terminator.checkVolumes()
 	untilDeadline := w.terminator.checkDeadline(pod)
 	if why := w.state.terminationReason(pod, gone); why != "" {
 		return 0, w.terminator.begin(pod, gone, why)

@@ -26,6 +26,8 @@ type Claim struct {
 	Volume, Name string
 	// Dir is where the volume is mounted. The claim is not measured while nothing is mounted there.
 	Dir string
+	// Whole says that the volume has a file system of its own, also if Dir shows only a folder of it.
+	Whole bool
 	// Usage asks the volume's driver instead. It is nil for a volume without a driver.
 	Usage func(context.Context) (*nodestats.FS, error)
 }
@@ -99,10 +101,11 @@ func (c *claims) measure(ctx context.Context) (shared map[folder]string) {
 			if fs == nil {
 				continue
 			}
-			if whole == nil && claim.Usage == nil {
+			mayShare := claim.Usage == nil && !claim.Whole
+			if whole == nil && mayShare {
 				whole = c.wholeFileSystems()
 			}
-			if claim.Usage == nil && !whole[found.mount] {
+			if mayShare && !whole[found.mount] {
 				shared[found.id], fs.UsedBytes, fs.InodesUsed = claim.Dir, nil, nil
 				if s, ok := c.sizes[found.id]; ok {
 					used := s.told(metav1.Time{})

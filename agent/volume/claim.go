@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/contract/copies"
 )
 
 var claimType = volumeType{
@@ -48,6 +50,8 @@ func mountClaim(ctx context.Context, r request) (place string, err error) {
 		return "", err
 	}
 	switch source := &pv.Spec.PersistentVolumeSource; {
+	case source.CSI != nil && source.CSI.Driver == copies.Driver:
+		place, err = mountSized(ctx, r, pv)
 	case source.CSI != nil:
 		place, err = mountCSI(ctx, r, pv)
 	case source.Local != nil:

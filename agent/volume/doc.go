@@ -2,7 +2,7 @@
 //
 //	emptyDir                          a folder or a tmpfs
 //	hostPath                          a path of the node
-//	persistentVolumeClaim, ephemeral  the claim's PersistentVolume: local, hostPath, nfs or csi
+//	persistentVolumeClaim, ephemeral  the claim's PersistentVolume: local, hostPath, nfs, csi, or a disk image (sized.go)
 //	nfs                               an export, mounted by mount.nfs
 //	csi                               an inline volume of a driver
 //	configMap                         files on the disk

@@ -88,7 +88,7 @@ func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 			return
 		}
 	}
-	if CSIName(j.result.Load().place) != "" {
+	if place := j.result.Load().place; CSIName(place) != "" && !r.set.isSized(place) {
 		refreshCSI(ctx, r)
 	}
 }

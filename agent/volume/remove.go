@@ -26,7 +26,7 @@ func (s *Set) Stop() {
 	clear(s.jobs)
 }
 
-// Unmount stops the set, and removes its volumes from the kubelet folder, except those of CSI drivers. It also unmounts everything
+// Unmount stops the set, and removes its volumes from the kubelet folder, except those of Unpublish. It also unmounts everything
 // below podDir, which the caller can then remove. No container may run.
 func (s *Set) Unmount(ctx context.Context, podDir string) error {
 	s.Stop()
@@ -82,12 +82,14 @@ func (s *Set) removePlaces() error {
 	return nil
 }
 
-// Unpublish follows Unmount. It has the CSI drivers unmount their volumes, and then removes the pod's empty folders.
+// Unpublish follows Unmount. It releases the disk images and the volumes of CSI drivers, and then removes the pod's empty folders.
 func (s *Set) Unpublish(ctx context.Context) error {
+	err := s.releaseSized(ctx)
 	if s.node.CSI != nil {
-		if err := s.node.CSI.Unpublish(ctx, s.pod); err != nil {
-			return err
-		}
+		err = errors.Join(err, s.node.CSI.Unpublish(ctx, s.pod))
+	}
+	if err != nil {
+		return err
 	}
 	for _, kind := range children(s.kubeletDir) {
 		for _, plugin := range children(kind) {

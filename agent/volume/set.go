@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/volume/csi"
+	"github.com/holt-project/holt/agent/volume/sized"
 )
 
 // Source is what volumes are filled from. An object that does not exist is an error for which apierrors.IsNotFound holds.
@@ -56,9 +57,10 @@ const (
 // Node is what the volumes of all pods share.
 type Node struct {
 	Source Source
-	// Certificates is needed only by pods that mount trust bundles or pod certificates, and CSI only by pods with such volumes.
+	// Certificates is needed only by pods that mount trust bundles or pod certificates, and CSI and Sized only by pods with such volumes.
 	Certificates Certificates
 	CSI          *csi.Node
+	Sized        *sized.Manager
 	Paths        nodepaths.Paths
 	// Observe is called after each attempt to set up or update a volume, from any goroutine.
 	Observe func(plugin string, began time.Time, err error)

@@ -1,0 +1,54 @@
+package pods
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/agent/pods/status"
+	"github.com/holt-project/holt/agent/shim/cgroup"
+)
+
+// Kill sends SIGKILL to all processes of a pod whose volume was aborted. It does not wait for their end, and needs no worker.
+// The shim dies first, so that it cannot finish the start of a container.
+func (m *Manager) Kill(uid types.UID) error {
+	m.mu.Lock()
+	w := m.workers[uid]
+	m.mu.Unlock()
+	if w != nil {
+		w.state.mu.Lock()
+		if w.state.cancelSync != nil {
+			w.state.cancelSync()
+		}
+		w.state.mu.Unlock()
+		defer w.state.wakeUp()
+	}
+	var errs error
+	for _, parent := range []string{oci.ShimsGroup, "", oci.BurstableGroup, oci.BestEffortGroup} {
+		group, err := cgroup.Open(filepath.Join(m.cfg.CgroupRoot, parent, "pod"+string(uid)))
+		if err == nil {
+			err = group.SendKill()
+		}
+		errs = errors.Join(errs, err)
+	}
+	return errs
+}
+
+// checkVolumes fails a pod whose volume was aborted. It comes before each start of a container.
+func (t *terminator) checkVolumes() {
+	volumes, facts := t.m.parts.Sized, &t.state.rec.Facts
+	if volumes == nil || facts.Failure != nil {
+		return
+	}
+	if name := volumes.Aborted(t.state.uid); name != "" {
+		facts.Failure = &status.Failure{Reason: "VolumeLost",
+			Message: fmt.Sprintf("The pod was killed, because the volume %s has failed over to another node.", name)}
+		t.state.rec.Grace = new(time.Duration)
+		t.state.event("", corev1.EventTypeWarning, facts.Failure.Reason, facts.Failure.Message)
+	}
+}

@@ -1,0 +1,91 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/volume/sized"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/linux/mounts"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
+)
+
+// mountSized binds a volume of Holt's own driver. It has the places of a CSI volume, where backup tools look for it.
+func mountSized(ctx context.Context, r request, pv *corev1.PersistentVolume) (string, error) {
+	if r.set.node.Sized == nil {
+		return "", errors.New("this node has no disk images")
+	}
+	if pv.Spec.CSI.VolumeHandle != pv.Name {
+		return "", fmt.Errorf("its volumeHandle must be its name, because its driver is %s", copies.Driver)
+	}
+	path, err := r.set.node.Sized.Use(ctx, sized.Use{Pod: r.pod.UID, Name: pv.Name, Options: pv.Spec.MountOptions, Block: isBlock(pv),
+		Alone: slices.Contains(pv.Spec.AccessModes, corev1.ReadWriteOncePod)})
+	if err != nil {
+		return "", err
+	}
+	folder, device := r.set.sizedPlaces(pv.Name)
+	place, options := folder, pv.Spec.MountOptions
+	switch {
+	case isBlock(pv): // a link to the device itself could lead to another volume after a reboot
+		if err = bind(ctx, path, device); err == nil {
+			place, err = r.set.linkDevice(csiPlugin, pv.Name, device)
+		}
+	case r.claimReadOnly() || pv.Spec.CSI.ReadOnly:
+		err = bind(ctx, path, folder, append(slices.Clone(options), "ro")...)
+	default:
+		if err = applyFSGroup(ctx, r.pod, path); err == nil {
+			err = bind(ctx, path, folder, options...)
+		}
+	}
+	failpoint.Here(failpoint.DiskImageBound)
+	return place, err
+}
+
+// sizedPlaces returns where the pod has a volume's folder, and where it has a block volume's device.
+func (s *Set) sizedPlaces(name string) (folder, device string) {
+	return filepath.Join(s.volumeDir(csiPlugin, name), "mount"), filepath.Join(s.node.Paths.Plugins(), copies.Driver, string(s.pod)+"_"+name)
+}
+
+// isSized reports whether the volume at a place is a disk image.
+func (s *Set) isSized(place string) bool {
+	return s.node.Sized != nil && slices.Contains(s.node.Sized.Uses(s.pod), CSIName(place))
+}
+
+// releaseSized removes the pod's mounts of disk images, and releases the volumes.
+func (s *Set) releaseSized(ctx context.Context) (errs error) {
+	if s.node.Sized == nil {
+		return nil
+	}
+	for _, name := range s.node.Sized.Uses(s.pod) {
+		folder, device := s.sizedPlaces(name)
+		err := errors.Join(unbind(ctx, folder), unbind(ctx, device))
+		if err == nil {
+			_ = unix.Rmdir(filepath.Dir(folder))
+			failpoint.Here(failpoint.DiskImageUnbound)
+			err = s.node.Sized.Release(ctx, s.pod, name)
+		}
+		if err != nil {
+			errs = errors.Join(errs, fmt.Errorf("volume %q: %w", name, err))
+		}
+	}
+	return errs
+}
+
+// unbind undoes bind.
+func unbind(ctx context.Context, at string) error {
+	if err := mounts.Detach(ctx, at); err != nil {
+		return err
+	}
+	if err := os.Remove(at); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
