@@ -44,7 +44,7 @@ func CheckAgentWrite(old *VolumeCopies, next *Spec, node string) error {
 // takeReport copies the fields that the node's agent owns.
 func takeReport(to, from *Spec, node string) {
 	own, said := to.On(node), from.On(node)
-	own.Size, own.Problem, own.Failed, own.Address = said.Size, said.Problem, said.Failed, said.Address
+	own.Size, own.Problem, own.Failed, own.Waiting, own.Address = said.Size, said.Problem, said.Failed, said.Waiting, said.Address
 	if own.State == Current {
 		to.Capacity = max(to.Capacity, from.Capacity)
 	}

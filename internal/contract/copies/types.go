@@ -77,6 +77,8 @@ type Copy struct {
 	Problem string `json:"problem,omitempty"`
 	// Failed says that the image is missing, or that its disk has failed. No pod is placed on such a copy.
 	Failed bool `json:"failed,omitempty"`
+	// Waiting says that a Current copy cannot be opened until it has met its peer, as after a reboot of both nodes.
+	Waiting bool `json:"waiting,omitempty"`
 	// Address is the IP address at which a replicated volume's copy listens.
 	Address string `json:"address,omitempty"`
 	// MoveTo asks the leader to replace a replicated volume's copy by a copy on that node.
