@@ -151,7 +151,7 @@ func (u volumeUser) interruptedMove(volume string) {
 		testkit.Must(u.t, err)
 		testkit.Must(u.t, u.c.At("server-1").Do(ctx, client.Request{Method: http.MethodPut, Query: "move=" + in.Info.Move, Body: archive.Bytes(),
 			Path: "/api/v1/nodes/agent-2/proxy/volumes/folder/" + volume + "/receive"}, nil))
-		u.run("holt volume list", "moving to agent-2")
+		u.run("holt volume list", "moves to node agent-2")
 	}
 	ctx, killCommand := context.WithCancel(u.t.Context())
 	defer killCommand()

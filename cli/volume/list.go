@@ -27,8 +27,6 @@ import (
 // statsTimeout keeps the list quick if a node has just failed.
 const statsTimeout = 2 * time.Second
 
-const healthy, degraded, unavailable = "Healthy", "Degraded", "Unavailable"
-
 // Row describes one volume.
 type Row struct {
 	Namespace string   `json:"namespace,omitempty"`
@@ -38,10 +36,10 @@ type Row struct {
 	Nodes     []string `json:"nodes"`
 	Bytes     int64    `json:"bytes"`
 	// UsedBytes is known while a pod has the volume mounted, and its node answers.
-	UsedBytes *uint64  `json:"usedBytes,omitempty"`
-	Pods      []string `json:"pods,omitempty"`
-	Health    string   `json:"health"`
-	Note      string   `json:"note,omitempty"`
+	UsedBytes *uint64       `json:"usedBytes,omitempty"`
+	Pods      []string      `json:"pods,omitempty"`
+	Health    copies.Health `json:"health"`
+	Note      string        `json:"note,omitempty"`
 }
 
 // List returns the volumes of the classes local, sized and replicated. An empty node means all nodes.
@@ -88,54 +86,34 @@ func (r Row) key() nodestats.ClaimRef {
 }
 
 func (v stored) row(ready map[string]bool) Row {
-	row := Row{Volume: v.name, Class: v.pv.Spec.StorageClassName, Bytes: v.pv.Spec.Capacity.Storage().Value(), Health: v.health(ready)}
+	verdict := v.health(ready)
+	row := Row{Volume: v.name, Class: v.pv.Spec.StorageClassName, Bytes: v.pv.Spec.Capacity.Storage().Value(), Health: verdict.Health, Note: verdict.Reason}
 	if ref := v.pv.Spec.ClaimRef; ref != nil && v.pv.Status.Phase != corev1.VolumeReleased {
 		row.Namespace, row.Claim = ref.Namespace, ref.Name
 	}
-	var notes []string
 	if v.record == nil {
-		if row.Nodes = []string{v.node()}; localvolume.MoveOf(v.pv).Active {
-			notes = append(notes, "moving to "+localvolume.MoveOf(v.pv).To)
-		}
-	} else {
-		spec := &v.record.Spec
-		for _, c := range spec.Copies {
-			if c.State != copies.Retired {
-				row.Nodes = append(row.Nodes, c.Node)
-			}
-		}
-		if slices.ContainsFunc(spec.Copies, func(c copies.Copy) bool { return c.State != copies.Current || c.Problem+c.MoveTo != "" }) {
-			notes = append(notes, describeCopies(spec))
+		row.Nodes = []string{v.node()}
+		return row
+	}
+	for _, c := range v.record.Spec.Copies {
+		if c.State != copies.Retired {
+			row.Nodes = append(row.Nodes, c.Node)
 		}
 	}
-	for _, node := range row.Nodes {
-		if !ready[node] {
-			notes = append(notes, node+" is not Ready")
-		}
-	}
-	row.Note = strings.Join(notes, "; ")
 	return row
 }
 
-func (v stored) health(ready map[string]bool) string {
-	if v.record == nil && ready[v.node()] {
-		return healthy
-	} else if v.record == nil {
-		return unavailable
+// health judges a local volume like a sized volume.
+func (v stored) health(ready map[string]bool) copies.Verdict {
+	isReady := func(node string) bool { return ready[node] }
+	if v.record != nil {
+		return v.record.Spec.Health(isReady)
 	}
-	spec, usable := &v.record.Spec, 0
-	for _, c := range spec.Copies {
-		if spec.Serves(c.Node) && ready[c.Node] {
-			usable++
-		}
+	folder := copies.Copy{Node: v.node(), State: copies.Current}
+	if move := localvolume.MoveOf(v.pv); move.Active {
+		folder.MoveTo = move.To
 	}
-	switch {
-	case usable == 0 || v.replicated() && spec.Mirror.Restored:
-		return unavailable
-	case usable == 1 && v.replicated():
-		return degraded
-	}
-	return healthy
+	return (&copies.Spec{Copies: []copies.Copy{folder}}).Health(isReady)
 }
 
 func describeCopies(s *copies.Spec) string {

@@ -191,7 +191,7 @@ func (c Cluster) askLeader(ctx context.Context, v stored, from string, target *c
 		case peer == nil || !s.Serves(peer.Node):
 			return fmt.Errorf("the other copy must be Current first: %s", describeCopies(s))
 		case s.Mirror.Primary == from && s.Mirror.InUse:
-			c.notef("A pod uses the copy on node %s. The move begins when that pod has left; kubectl drain %[1]s does that.", from)
+			c.notef("A pod uses the copy on node %s. The leader evicts that pod first; the claim's Events say if it cannot.", from)
 		}
 		s.On(from).MoveTo = target.Name
 		return checkRoom(v.record, target, all)

@@ -12,7 +12,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 )
 
-// Promote makes the copy on a node the content of an Unavailable replicated volume. Without acceptLoss it only explains.
+// Promote makes the copy on a node the content of an Unavailable replicated volume. It also discards a peer that cannot be resynced.
+// Without acceptLoss it only explains.
 func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acceptLoss bool) error {
 	claim, err := c.claim(ctx, namespace, name)
 	if err != nil {
@@ -29,12 +30,13 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	if err != nil {
 		return err
 	}
-	spec, health := &v.record.Spec, v.health(ready)
+	spec, health := &v.record.Spec, v.health(ready).Health
 	c.notef("The %s is %s: %s.", v, health, describeCopies(spec))
-	if health != unavailable {
+	own, peer := spec.On(node), spec.PeerOf(node)
+	stuckPeer := spec.Serves(node) && peer != nil && peer.State != copies.Current && peer.Problem != "" // as after a split brain
+	if health != copies.Unavailable && !stuckPeer {
 		return errors.New("the volume has a usable Current copy, so nothing needs to be promoted")
 	}
-	own, peer := spec.On(node), spec.PeerOf(node)
 	switch {
 	case !isActive(spec, node) || peer == nil:
 		return errors.New("choose the node of one of these copies with --node")

@@ -204,3 +204,11 @@ func TestPromoteNeedsAnUnavailableVolumeAndConsent(t *testing.T) {
 	}
 	w.want(t, w.Promote(t.Context(), "ns", "data", "b", true), "", "a is Stale, b is Current")
 }
+
+func TestPromoteEndsASplitBrain(t *testing.T) {
+	w := newWorld(t, replicated(copies.Stale))
+	w.want(t, w.Promote(t.Context(), "ns", "data", "a", true), "nothing needs to be promoted", "a is Current, b is Stale")
+	w.record.Spec.On("b").Problem = "split brain"
+	w.want(t, w.Promote(t.Context(), "ns", "data", "b", true), "nothing needs to be promoted", "a is Current, b is Stale (split brain)")
+	w.want(t, w.Promote(t.Context(), "ns", "data", "a", true), "", "a is Current, b is Stale")
+}

@@ -1,0 +1,177 @@
+package copies
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// ReplaceAfter is how long the node of a Stale copy may be away before the leader replaces the copy.
+const ReplaceAfter = 10 * time.Minute
+
+// Health says whether pods can use a volume, and whether the volume has all its copies.
+type Health string
+
+const (
+	// Healthy volumes have all their copies Current, on nodes that are Ready.
+	Healthy Health = "Healthy"
+	// Degraded volumes are replicated, and have one usable copy.
+	Degraded Health = "Degraded"
+	// Unavailable volumes have no usable copy.
+	Unavailable Health = "Unavailable"
+)
+
+// Verdict is a volume's health, explained for people.
+type Verdict struct {
+	Health Health
+	// Reason describes each copy that needs attention, with its Problem. It is empty if all is well.
+	Reason string
+	// Next is the next step. It is empty only if Reason is empty.
+	Next string
+	// Promote is the node for holt volume promote, if only a person can end the wait.
+	Promote string
+}
+
+const followProblem = "do what the node reports, or read the log of its agent"
+
+// Health judges the volume. ready reports whether a node exists and is Ready.
+func (s *Spec) Health(ready func(node string) bool) Verdict {
+	var reasons []string
+	if s.Mirror != nil && s.Mirror.Restored {
+		reasons = append(reasons, "its record was restored from a backup, and the copies have not met since")
+	}
+	for _, c := range s.Copies {
+		if text := c.describe(ready(c.Node)); text != "" {
+			reasons = append(reasons, text)
+		}
+	}
+	judge := s.judgeMirror
+	if s.Mirror == nil {
+		judge = s.judgeSingle
+	}
+	v := judge(ready)
+	if v.Reason = strings.Join(reasons, "; "); v.Reason == "" && v.Health != Healthy {
+		v.Reason = "its record lacks a copy"
+	} else if v.Reason != "" && v.Next == "" {
+		v.Next = followProblem
+	}
+	return v
+}
+
+// describe returns nothing for a copy that needs no attention.
+func (c Copy) describe(ready bool) string {
+	var facts []string
+	switch {
+	case c.State == Retired && c.Problem == "":
+		return ""
+	case c.State == Stale && c.Size == 0:
+		facts = append(facts, "is not filled yet")
+	case c.State != Current:
+		facts = append(facts, "is "+string(c.State))
+	}
+	if c.Failed {
+		facts = append(facts, "has failed")
+	}
+	if c.MoveTo != "" {
+		facts = append(facts, "moves to node "+c.MoveTo)
+	}
+	if c.Problem != "" {
+		facts = append(facts, "reports: "+c.Problem)
+	}
+	switch {
+	case !ready && facts == nil:
+		return "node " + c.Node + " is not Ready"
+	case !ready:
+		return "node " + c.Node + " is not Ready, and its copy " + strings.Join(facts, " and ")
+	case facts != nil:
+		return "the copy on node " + c.Node + " " + strings.Join(facts, " and ")
+	}
+	return ""
+}
+
+const restoreBackup = "restore a backup into a new claim"
+
+func (s *Spec) judgeSingle(ready func(string) bool) Verdict {
+	switch own := s.find(func(c Copy) bool { return c.State == Current }); {
+	case own == nil:
+		return Verdict{Health: Unavailable, Next: restoreBackup}
+	case !ready(own.Node):
+		return Verdict{Health: Unavailable, Next: "start node " + own.Node + ", which has the only copy; if it is gone, " + restoreBackup}
+	case own.Failed:
+		return Verdict{Health: Unavailable, Next: "bring the disk image back on node " + own.Node + ", or " + restoreBackup}
+	case own.Problem != "" && s.Capacity == 0:
+		return Verdict{Health: Unavailable}
+	case s.Arriving() != nil:
+		return Verdict{Health: Healthy, Next: "pods wait for the end of holt volume move; if that command was interrupted, run it again"}
+	}
+	return Verdict{Health: Healthy}
+}
+
+func (s *Spec) judgeMirror(ready func(string) bool) Verdict {
+	pair := slices.DeleteFunc(slices.Clone(s.Copies), func(c Copy) bool { return c.State == Retired })
+	if len(pair) != 2 {
+		return Verdict{Health: Unavailable, Next: restoreBackup}
+	}
+	works := func(c Copy) bool { return ready(c.Node) && !c.Failed }
+	usable := func(c Copy) bool { return works(c) && c.State == Current }
+	best, other := pair[0], pair[1]
+	if !usable(best) && usable(other) || !works(best) && works(other) {
+		best, other = other, best
+	}
+	switch {
+	case s.Mirror.Restored && works(other) && best.Problem+other.Problem == "":
+		return Verdict{Health: Unavailable, Next: "wait until the copies have connected"}
+	case s.Mirror.Restored, !usable(best):
+		return s.awaiting(best, other, ready)
+	case s.Capacity == 0 && best.Problem != "":
+		return Verdict{Health: Unavailable}
+	case usable(other) && best.MoveTo+other.MoveTo != "":
+		return Verdict{Health: Healthy, Next: "wait; if the move does not begin, read the claim's Events"}
+	case usable(other):
+		return Verdict{Health: Healthy}
+	case other.State == Current && !ready(other.Node) && best.Problem != "":
+		// A copy that can go on alone declares its absent peer Stale. This copy cannot, as after a reboot of both nodes.
+		return s.awaiting(best, other, ready)
+	}
+	return Verdict{Health: Degraded, Next: other.repair(ready(other.Node))}
+}
+
+// repair is the next step for the unusable copy of a Degraded volume.
+func (c Copy) repair(ready bool) string {
+	switch {
+	case !ready:
+		return "start node " + c.Node + "; after 10 minutes the copy is replaced, if a third node has room"
+	case c.Failed:
+		return "check the disk of node " + c.Node + "; the copy is replaced on a third node, or else made again on the same node"
+	case c.Problem != "":
+		return followProblem
+	}
+	return "wait for the resync; if it does not begin, check that the nodes reach each other's TCP ports 17000 to 19999"
+}
+
+// awaiting judges a replicated volume whose best copy cannot be used without the other copy.
+func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
+	var steps []string
+	for _, c := range []Copy{best, other} {
+		switch needed := c.State == Current || s.Mirror.Restored; {
+		case needed && !ready(c.Node):
+			steps = append(steps, "start node "+c.Node)
+		case needed && c.Failed:
+			steps = append(steps, "bring the disk image back on node "+c.Node)
+		}
+	}
+	if steps == nil {
+		steps = []string{followProblem}
+	}
+	v := Verdict{Health: Unavailable, Next: strings.Join(steps, ", and ") + "; if that is impossible, "}
+	if !ready(best.Node) || best.Failed || best.Size == 0 {
+		v.Next += restoreBackup
+		return v
+	}
+	v.Promote = best.Node
+	v.Next += "holt volume promote --accept-loss uses the copy on node " + best.Node + ", and loses each write that only node " + other.Node + " has"
+	if best.State == Joining {
+		v.Next += "; that copy is half resynced and may be a broken file system, so prefer a backup"
+	}
+	return v
+}
