@@ -30,6 +30,7 @@ import (
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
@@ -83,7 +84,8 @@ type node struct {
 	admit   func(*corev1.Pod) (reason, message string)
 	nodes   pods.NodeSource
 	permits pods.Permits
-	storage *storage // nil without a CSI driver
+	storage *storage       // nil without a CSI driver
+	images  *sized.Manager // nil without disk images
 	gpus    gpus
 	stop    func() // ends the agent, not the pods
 }
@@ -122,7 +124,7 @@ func (n *node) start() {
 	log := slog.New(slog.NewTextHandler(n.Output(), &slog.HandlerOptions{Level: level}))
 	drivers, stopDrivers := n.storage.open(n.cfg.Paths, log)
 	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
-		Permits: n.permits, Devices: &n.gpus, CSI: drivers, Holders: append(n.gpus.list(), holders(drivers)...),
+		Permits: n.permits, Devices: &n.gpus, CSI: drivers, Sized: n.images, Holders: append(n.gpus.list(), holders(drivers)...),
 		RuntimeHandler: func(_ context.Context, class string) (string, error) { return class, nil }}, log)
 	n.api.changed(n.Manager.Sync)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/volume/csi"
+	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -84,13 +85,18 @@ func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 		r.set.node.Observe(r.kind.pluginAt(place), began, err)
 		j.result.Store(&jobResult{place, err})
 		r.set.wake()
-		if errors.Is(err, csi.ErrAttachLimit) || err != nil && !sleep.For(ctx, pause) {
+		if errors.Is(err, csi.ErrAttachLimit) || err != nil && !awaitRetry(ctx, pause, err) {
 			return
 		}
 	}
 	if place := j.result.Load().place; CSIName(place) != "" && !r.set.isSized(place) {
 		refreshCSI(ctx, r)
 	}
+}
+
+// awaitRetry pauses after a failed mount. A change of a disk image shortens the pause. It returns false when ctx has ended.
+func awaitRetry(ctx context.Context, pause time.Duration, failure error) bool {
+	return sleep.For(ctx, firstRetry) && sleep.OrWake(ctx, pause-firstRetry, sized.RetrySignal(failure))
 }
 
 // mountAndLink makes the entries last, so an entry that leads to a mount stands for a finished volume.

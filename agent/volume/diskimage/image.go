@@ -105,6 +105,20 @@ func Extend(path string, size int64) error {
 	return f.Sync()
 }
 
+// FillHoles reserves all blocks of an image. It changes no content, so the image may be in use.
+func FillHoles(path string) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	return finish(f, size)
+}
+
 // Size returns the length of an image or of a block device.
 func Size(path string) (int64, error) {
 	f, err := os.Open(path)

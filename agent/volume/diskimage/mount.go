@@ -33,10 +33,11 @@ func Mount(device, dir, fsType string, options []string) error {
 		return fmt.Errorf("the kernel cannot mount %s: %w; run modprobe %s", fsType, err, fsType)
 	}
 	defer unix.Close(config)
+	own := "noinit_itable" // the unused parts of an image are zeros already
 	if fsType == XFS {
-		options = append(slices.Clone(options), "nouuid") // a clone has the UUID of its source
+		own = "nouuid" // a clone has the UUID of its source
 	}
-	for option := range strings.SplitSeq(strings.Join(options, ","), ",") {
+	for option := range strings.SplitSeq(own+","+strings.Join(options, ","), ",") {
 		if err := setOption(config, option); err != nil {
 			return fmt.Errorf("%s refuses the mount option %q: %w; correct the mountOptions of the PersistentVolume", fsType, option, err)
 		}

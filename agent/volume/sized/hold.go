@@ -106,7 +106,7 @@ func (h *holder) end() error {
 	err := v.checkAborted()
 	v.locked(func() {
 		v.holds--
-		v.m.wakeCopiers(v.name)
+		v.announce()
 	})
 	v.wake.raise()
 	return err

@@ -48,7 +48,7 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 	if record.Spec.Mirror != nil && v.m.cfg.Mirror == nil {
 		return 0, errNoMirror
 	}
-	if v.dropped = false; v.state.ID > 0 && own.ID > v.state.ID && own.Size == 0 {
+	if v.dropped = false; v.state.ID > 0 && own.ID > v.state.ID && own.Size == 0 && own.State != copies.Current {
 		if err := v.erase(ctx); err != nil {
 			return 0, err
 		}
@@ -124,6 +124,18 @@ func (v *volume) create(ctx context.Context, record *copies.VolumeCopies) (err e
 type content struct {
 	size, capacity int64
 	fill           func(*os.File) error
+}
+
+// fillHoles reserves the blocks that an image lacks, for example after a person has put it back with cp.
+func (v *volume) fillHoles(size int64) error {
+	missing := size - diskimage.Reserved(v.image)
+	if missing <= 0 {
+		return nil
+	}
+	if err := v.m.checkRoom(missing, missing); err != nil {
+		return fmt.Errorf("the disk image has holes: %w", err)
+	}
+	return diskimage.FillHoles(v.image)
 }
 
 // grow extends the image, and then the file system. It returns the image's size, also with an error.

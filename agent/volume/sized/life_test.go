@@ -124,9 +124,11 @@ func TestAMissingImageIsNotMadeAgain(t *testing.T) {
 	testkit.Must(t, os.Rename(n.ImagePath("v"), away))
 	n.refuses("v", "is missing")
 	n.await("the copy has failed", func() bool { return n.Spec("v").On(here).Failed })
+	testkit.Must(t, exec.Command("fallocate", "--dig-holes", away).Run()) // as cp does
 	testkit.Must(t, os.Rename(away, n.ImagePath("v")))
 	n.wantText(n.use("a", "v"), "kept")
 	n.await("the copy is well", func() bool { return n.Spec("v").Serves(here) })
+	n.wantReserved("v")
 	if got := n.Events(); !slices.Equal(got, []string{"DiskImageLost"}) {
 		t.Errorf("the Events are %v", got)
 	}
@@ -146,6 +148,10 @@ func TestOldRecordsOfABackupDestroyNothing(t *testing.T) {
 	n.await("the Node has a Warning", func() bool { return slices.Contains(n.Events(), "DiskImageWithoutRecord") })
 	n.refuses("v", "has no copy")
 	restore(copies.Copy{Node: here, ID: 1, State: copies.Current})
+	n.awaitCapacity("v", 24*mib)
+	n.wantText(n.use("a", "v"), "kept")
+	n.release("a", "v")
+	restore(copies.Copy{Node: here, ID: 3, State: copies.Current}) // a later backup
 	n.awaitCapacity("v", 24*mib)
 	n.wantText(n.use("a", "v"), "kept")
 }

@@ -20,7 +20,8 @@ import (
 type Mirror interface {
 	// Keep gets each revision of a record, once the node's copy has a Size and is neither Retired nor removable. It must not block.
 	Keep(record *copies.VolumeCopies)
-	// Open promotes the copy. It may be repeated, and needs no server for an open volume. An error says why the caller must wait.
+	// Open promotes the copy. It needs no server for an open volume. An error says why the caller must wait. It may be repeated,
+	// and is repeated four times a second while a pod waits.
 	Open(ctx context.Context, name string) (device string, err error)
 	// Close demotes the copy, after the unmount. It may be repeated, and may come before the first Keep.
 	Close(ctx context.Context, name string) error
@@ -124,7 +125,7 @@ func (m *Manager) Observe(old, now *copies.VolumeCopies) {
 	}
 	v.record = now
 	v.wake.raise()
-	m.wakeCopiers(v.name)
+	v.announce()
 }
 
 // own returns the node's copy in a record. Both may be nil.
@@ -138,15 +139,6 @@ func (m *Manager) own(record *copies.VolumeCopies) *copies.Copy {
 // obsolete reports whether the node's copy will never be used again.
 func (m *Manager) obsolete(record *copies.VolumeCopies) bool {
 	return m.own(record).State == copies.Retired || record.Removable(m.cfg.Node)
-}
-
-// wakeCopiers wakes the workers that may wait for a source. The caller holds mu.
-func (m *Manager) wakeCopiers(source string) {
-	for _, v := range m.volumes {
-		if v.record != nil && v.record.Spec.Source == source && v.record.Spec.Capacity == 0 {
-			v.wake.raise()
-		}
-	}
 }
 
 // find returns a volume and its latest record. Both may be nil.

@@ -22,12 +22,18 @@ type mirror struct {
 	dir                  string
 	kept                 atomic.Pointer[copies.VolumeCopies]
 	waits, stuck         atomic.Bool // Open and Close fail
+	blocks, blocked      atomic.Bool // Open waits for the end of its context
 	closes, drops, kills atomic.Int32
 }
 
 func (m *mirror) Keep(record *copies.VolumeCopies) { m.kept.Store(record) }
 
-func (m *mirror) Open(_ context.Context, name string) (string, error) {
+func (m *mirror) Open(ctx context.Context, name string) (string, error) {
+	if m.blocks.Load() {
+		m.blocked.Store(true)
+		<-ctx.Done()
+		return "", ctx.Err()
+	}
 	if m.waits.Load() {
 		return "", errors.New("the peer is away")
 	}
@@ -137,4 +143,42 @@ func TestAReplacedCopyBeginsAnewOrIsRemoved(t *testing.T) {
 	n.wantReserved("v")
 	n.Change("v", func(v *copies.VolumeCopies) { v.Spec.ConfirmPeer("there") })
 	n.awaitRemoved("v")
+}
+
+func TestAWaitingPodIsWokenWhenTheMirrorOpens(t *testing.T) {
+	n, m := newMirrorNode(t)
+	m.waits.Store(true)
+	_, err := n.tryUse("a", "v")
+	n.wantError(err, "the peer is away")
+	woken := func() bool {
+		select {
+		case <-sized.RetrySignal(err):
+			return true
+		default:
+			return false
+		}
+	}
+	if woken() {
+		t.Fatal("the pod is woken without a change")
+	}
+	m.waits.Store(false)
+	n.await("the pod is woken", woken)
+	n.use("a", "v")
+}
+
+func TestWaitingPodsEndWhileOpenBlocks(t *testing.T) {
+	n, m := newMirrorNode(t)
+	m.waits.Store(true)
+	for _, pod := range []types.UID{"a", "b"} {
+		_, err := n.tryUse(pod, "v")
+		n.wantError(err, "the peer is away")
+	}
+	m.blocks.Store(true)
+	n.await("Open blocks", m.blocked.Load)
+	n.makeSmall("other", "ext4")
+	n.use("c", "other")
+	n.release("a", "v")
+	if n.release("b", "v"); n.Used("v") {
+		t.Error("the volume is in use without a pod")
+	}
 }

@@ -35,13 +35,25 @@ func (v *volume) attach(ctx context.Context, record *copies.VolumeCopies) (devic
 		v.state.Mirrored = true // also if the state was unreadable
 		if device, err = v.m.cfg.Mirror.Open(ctx, v.name); err != nil {
 			v.keepUntil = time.Now().Add(lastRetry + patience)
+		} else if v.refused {
+			v.locked(v.announce)
 		}
+		v.refused = err != nil
 		return device, err
 	}
 	if device, err = loop.Attach(v.image); err != nil {
 		return "", err
 	}
 	return device, loop.Resize(device)
+}
+
+// retryOpen repeats a refused Mirror.Open for the pods that wait. It reports whether they must wait on.
+func (v *volume) retryOpen(ctx context.Context, record *copies.VolumeCopies) (waiting bool) {
+	if pods, _ := v.users(); !v.refused || pods == 0 || v.m.own(record) == nil || v.checkServes(record) != nil {
+		return false
+	}
+	_, err := v.attach(ctx, record)
+	return err != nil
 }
 
 // open returns the volume's device, and mounts its file system, if it has one.
@@ -123,8 +135,13 @@ func (v *volume) close(ctx context.Context) error {
 		}
 		failpoint.Here(failpoint.DiskImageDetached)
 	}
-	v.closed, v.keepUntil = true, time.Time{}
-	v.locked(func() { v.aborted = false })
+	v.closed, v.refused, v.keepUntil = true, false, time.Time{}
+	v.locked(func() {
+		if v.aborted {
+			v.aborted = false
+			v.announce()
+		}
+	})
 	return nil
 }
 

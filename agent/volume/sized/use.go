@@ -37,9 +37,33 @@ type podUse struct {
 
 var errNoCopy = errors.New("this node has no copy of the volume; holt volume list shows where it is")
 
-// Use opens a volume for a pod, and returns the folder or the block device to bind. The caller repeats it after an error.
-// Release must follow, also after an error.
+// Use opens a volume for a pod, and returns the folder or the block device to bind. The caller repeats it after an error,
+// and at once when RetrySignal says so. Release must follow, also after an error.
 func (m *Manager) Use(ctx context.Context, use Use) (path string, err error) {
+	var changed <-chan struct{}
+	if v, _ := m.find(use.Name); v != nil {
+		v.locked(func() { changed = v.changed })
+	}
+	if path, err = m.use(ctx, use); err != nil {
+		return "", useError{err, changed}
+	}
+	return path, nil
+}
+
+type useError struct {
+	error
+	changed <-chan struct{}
+}
+
+func (e useError) Unwrap() error { return e.error }
+
+// RetrySignal returns a channel that is closed when the cause of an error of Use may be gone. It is nil for other errors.
+func RetrySignal(err error) <-chan struct{} {
+	e, _ := errors.AsType[useError](err)
+	return e.changed
+}
+
+func (m *Manager) use(ctx context.Context, use Use) (path string, err error) {
 	return m.withRecord(ctx, use.Name, func(v *volume, record *copies.VolumeCopies) (string, error) {
 		switch {
 		case record.Spec.Snapshot:
@@ -52,7 +76,7 @@ func (m *Manager) Use(ctx context.Context, use Use) (path string, err error) {
 		if err := v.checkServes(record); err != nil {
 			return "", err
 		}
-		if err := v.addPod(use); err != nil {
+		if err := v.addPod(ctx, use); err != nil {
 			return "", err
 		}
 		failpoint.Here(failpoint.DiskImageUseNoted)
@@ -152,11 +176,13 @@ func (v *volume) serve(ctx context.Context, record *copies.VolumeCopies) (path s
 	return path, v.checkAborted()
 }
 
-func (v *volume) addPod(use Use) error {
+func (v *volume) addPod(ctx context.Context, use Use) error {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	_, known := v.pods[use.Pod]
 	switch {
+	case ctx.Err() != nil: // the pod may have been released already
+		return ctx.Err()
 	case v.aborted:
 		return ErrAborted
 	case known:
@@ -179,30 +205,47 @@ func (m *Manager) Release(ctx context.Context, pod types.UID, name string) error
 	if v == nil {
 		return nil
 	}
+	defer v.wake.raise()
+	if !v.leave(pod) {
+		return v.forget(pod)
+	}
 	ctx, cancel := context.WithTimeout(ctx, 3*patience)
 	defer cancel()
-	defer v.wake.raise()
 	_, err := inTurn(ctx, v, func() (any, error) {
-		v.locked(func() {
-			if use, ok := v.pods[pod]; ok {
-				v.pods[pod] = podUse{aborted: use.aborted, leaving: true}
-			}
-		})
 		v.keepUntil = time.Time{}
 		if err := v.closeIfUnused(ctx); err != nil {
 			return nil, err
 		}
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		err := cmp.Or(removeFile(v.file(podPrefix+string(pod))), removeFile(v.file(abortedPrefix+string(pod))))
-		if err == nil {
-			delete(v.pods, pod)
-			m.wakeCopiers(name)
-		}
-		return nil, err
+		return nil, v.forget(pod)
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errors.New("the volume's device does not answer")
+	}
+	return err
+}
+
+// leave marks a pod as ended, and reports whether it was the last one. Then the worker no longer waits for Mirror.Open.
+func (v *volume) leave(pod types.UID) (last bool) {
+	v.m.mu.Lock()
+	defer v.m.mu.Unlock()
+	use, known := v.pods[pod]
+	if !known {
+		return false
+	}
+	v.pods[pod] = podUse{aborted: use.aborted, leaving: true}
+	if last = v.podCount() == 0; last {
+		v.cancelStep()
+	}
+	return last
+}
+
+func (v *volume) forget(pod types.UID) error {
+	v.m.mu.Lock()
+	defer v.m.mu.Unlock()
+	err := cmp.Or(removeFile(v.file(podPrefix+string(pod))), removeFile(v.file(abortedPrefix+string(pod))))
+	if err == nil {
+		delete(v.pods, pod)
+		v.announce()
 	}
 	return err
 }

@@ -41,11 +41,13 @@ type volume struct {
 	aborted    bool
 	hasWorker  bool
 	cancelStep context.CancelFunc
+	changed    chan struct{} // announce closes and replaces it
 
 	// Guarded by turn.
 	state     state
 	closed    bool      // no mount and no device is left
 	dropped   bool      // Mirror.Drop was the last call of Mirror
+	refused   bool      // the last Mirror.Open has failed
 	keepUntil time.Time // a holder or a copier waits for Mirror.Open, and a Close would undo its progress
 	problem   string    // the last one that an Event has told
 }
@@ -63,7 +65,8 @@ type state struct {
 // add needs mu, except in Open.
 func (m *Manager) add(name string) *volume {
 	v := &volume{m: m, name: name, dir: m.Dir(name), image: m.ImagePath(name), mountDir: filepath.Join(m.cfg.MountDir, name),
-		wake: make(signal, 1), turn: make(chan struct{}, 1), pods: map[types.UID]podUse{}, cancelStep: func() {}, closed: true}
+		wake: make(signal, 1), turn: make(chan struct{}, 1), pods: map[types.UID]podUse{}, cancelStep: func() {},
+		changed: make(chan struct{}), closed: true}
 	m.volumes[name] = v
 	m.added.raise()
 	return v
@@ -136,6 +139,17 @@ func inTurn[T any](ctx context.Context, v *volume, f func() (T, error)) (result 
 		defer v.endTurn()
 		return f()
 	})
+}
+
+// announce wakes the pods that wait for the volume, and the workers that wait to copy it. The caller holds Manager.mu.
+func (v *volume) announce() {
+	close(v.changed)
+	v.changed = make(chan struct{})
+	for _, other := range v.m.volumes {
+		if r := other.record; r != nil && r.Spec.Source == v.name && r.Spec.Capacity == 0 {
+			other.wake.raise()
+		}
+	}
 }
 
 // locked calls f with Manager.mu.

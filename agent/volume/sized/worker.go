@@ -39,19 +39,25 @@ func (v *volume) run(ctx context.Context) {
 		step, cancel := context.WithCancel(ctx)
 		v.locked(func() { record, v.cancelStep = v.record, cancel })
 		v.dropIfLost(step, record)
-		_, err := inTurn(step, v, func() (any, error) { return nil, v.step(step, record, synced) })
+		waiting, err := inTurn(step, v, func() (bool, error) {
+			err := v.step(step, record, synced)
+			return v.retryOpen(step, record), err
+		})
 		quiet := step.Err() != nil || errors.Is(err, errPending) || errors.Is(err, errBusy) || apierrors.IsConflict(err)
 		cancel()
 		switch {
 		case err == errForgotten:
 			return
-		case err == nil:
+		case err == nil && !waiting:
 			pause, told = firstRetry, ""
 			sleep.OrWake(ctx, resync, v.wake)
 			continue
-		case !quiet && err.Error() != told:
+		case err != nil && !quiet && err.Error() != told:
 			told = err.Error()
 			v.m.cfg.Log.Warn("a disk image is not as its record asks; it is tried again", "volume", v.name, "error", err)
+		}
+		if waiting {
+			pause = firstRetry
 		}
 		sleep.OrWake(ctx, pause, v.wake)
 		pause = min(2*pause, lastRetry)
@@ -134,6 +140,9 @@ func (v *volume) withoutRecord(ctx context.Context) error {
 // keep makes and grows the copy, and reports the result.
 func (v *volume) keep(ctx context.Context, record *copies.VolumeCopies) error {
 	size, err := v.ensureImage(ctx, record)
+	if err == nil {
+		err = v.fillHoles(size)
+	}
 	reason := "ProvisioningFailed"
 	if err == nil {
 		reason = "VolumeResizeFailed"
