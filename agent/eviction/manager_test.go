@@ -252,3 +252,13 @@ func TestPodsNearTheirLimitWhileTheMachineHasMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestDiskHeadroomIsThatOfTheHighestDiskThreshold(t *testing.T) {
+	thresholds, err := eviction.Settings{
+		Hard:           []string{"memory.available<900", "nodefs.inodesFree<80%", "imagefs.available<15%", "nodefs.available<10%"},
+		MinimumReclaim: []string{"nodefs.available=70"},
+	}.Thresholds()
+	if got := eviction.DiskHeadroom(thresholds, 1000); got != 170 || err != nil {
+		t.Errorf("the headroom is %d (%v), want 170", got, err)
+	}
+}

@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -133,5 +134,24 @@ func TestCache(t *testing.T) {
 				t.Errorf("nobody is %v", o)
 			}
 		})
+	}
+}
+
+func TestAnOptionalResourceIsAwaitedQuietly(t *testing.T) {
+	for _, want := range []struct {
+		code          int
+		reason, level string
+	}{{404, "NotFound", "DEBUG"}, {403, "Forbidden", "DEBUG"}, {500, "InternalError", "WARN"}} {
+		c := newCluster(t)
+		s := c.serve(t, func(w http.ResponseWriter, _ *http.Request) { status(w, want.code, want.reason) })
+		ctx, cancel := context.WithCancel(t.Context())
+		var logged strings.Builder
+		endAtFirstLine := func(_ []string, a slog.Attr) slog.Attr { cancel(); return a }
+		cache := client.NewCache[corev1.ConfigMap](c.client(t, s.URL), configMaps, "", func() {},
+			slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: endAtFirstLine})))
+		cache.Optional = true
+		if cache.Run(ctx); !strings.Contains(logged.String(), "level="+want.level) {
+			t.Errorf("after %s, the log has %q", want.reason, &logged)
+		}
 	}
 }
