@@ -52,6 +52,7 @@ func TestANodeWithDrivers(t *testing.T) {
 
 	checkAttaching(t, admin, node)
 	checkGeneratedClaim(t, admin, node)
+	checkRecords(t, admin, node)
 
 	admin.must(t, "DELETE", "/api/v1/nodes/n1", "")
 	admin.await(t, storageAPI+"csinodes/n1", "NotFound")

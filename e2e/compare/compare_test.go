@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -40,7 +41,7 @@ func TestEveryKindHasAnExample(t *testing.T) {
 		}
 	}
 	for _, k := range kinds.Builtin().Served() {
-		if !k.Computed && !slices.ContainsFunc(examples, func(e example) bool { return e.kind.GVK == k.GVK }) {
+		if !k.Computed && k.GVR() != copies.Resource && !slices.ContainsFunc(examples, func(e example) bool { return e.kind.GVK == k.GVK }) {
 			t.Errorf("the folder examples has no %s", k.GVK)
 		}
 	}

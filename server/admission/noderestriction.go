@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 )
 
 // nodeLabels are the labels below Kubernetes' own domains that a node may give itself; prefixes end with a slash.
@@ -65,6 +66,8 @@ func restricted(node string, a *Attributes) string {
 		return restrictedToken(node, a)
 	case "persistentvolumes":
 		return restrictedVolume(node, a)
+	case copies.Store:
+		return restrictedRecord(node, a)
 	case "persistentvolumeclaims":
 		return restrictedClaim(a)
 	case "podcertificaterequests.certificates.k8s.io":

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
@@ -35,6 +36,24 @@ func restrictedVolume(node string, a *Attributes) string {
 	}
 	if !equality.Semantic.DeepEqual(masked.ObjectMeta, old.ObjectMeta) || !equality.Semantic.DeepEqual(masked.Spec, old.Spec) {
 		return "may only say of a volume that its folder was made, or that it is done with"
+	}
+	return ""
+}
+
+// restrictedRecord holds a node to the changes of a VolumeCopies that belong to its agent.
+func restrictedRecord(node string, a *Attributes) string {
+	old, had := a.Old.(*copies.VolumeCopies)
+	next, has := a.Object.(*copies.VolumeCopies)
+	if !had || !has {
+		return "may only update " + a.Kind.Resource
+	}
+	meta := next.ObjectMeta
+	meta.ManagedFields = old.ManagedFields
+	if !equality.Semantic.DeepEqual(meta, old.ObjectMeta) {
+		return "may not change the metadata of " + a.Kind.Resource
+	}
+	if err := copies.CheckAgentWrite(old, &next.Spec, node); err != nil {
+		return "may not make this change: " + err.Error()
 	}
 	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 )
 
 var reads = []string{"get", "list", "watch"}
@@ -35,6 +36,8 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 			"no pod on node '" + node + "' uses the claim"
 	case "/persistentvolumes":
 		return z.ownVolume(node, a)
+	case copies.Resource.Group + "/" + copies.Resource.Resource:
+		return z.ownRecord(node, a), "a node may only read and update the records with a copy on it, and select them by " + copies.NodeField + "=" + node
 	case "storage.k8s.io/volumeattachments":
 		return z.ownAttachment(node, a), "a node may only read its own attachments, by name"
 	case "storage.k8s.io/csinodes":

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -31,6 +32,22 @@ func (z *Authorizer) ownVolume(node string, a Attributes) (bool, string) {
 	}
 	ref := pv.Spec.ClaimRef
 	return a.Verb == "get" && ref != nil && z.claims(node, ref.Namespace, ref.Name), "no pod on node '" + node + "' uses the volume"
+}
+
+// ownRecord lets a node read and update the VolumeCopies with a copy on it. Other records hold the secrets of other nodes.
+// A node may not patch, because a patch needs no resourceVersion.
+func (z *Authorizer) ownRecord(node string, a Attributes) bool {
+	if a.Subresource != "" {
+		return false
+	}
+	switch a.Verb {
+	case "list", "watch":
+		return asksFor(a.Fields, copies.NodeField, node)
+	case "get", "update":
+		o, found := z.view().Get(fsm.Key{Resource: copies.Store, Name: a.Name})
+		return !found || o.Value.(*copies.VolumeCopies).Spec.On(node) != nil
+	}
+	return false
 }
 
 // claims reports whether a pod on the node uses the claim.

@@ -77,5 +77,6 @@ func Builtin() *Registry {
 		validatingWebhookConfiguration(),
 		volumeAttachment(),
 		volumeAttributesClass(),
+		volumeCopies(),
 	)
 }

@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 )
 
 // essential selects the writes that go on when the state is full: what it takes to mark a lost node, to replace its
@@ -13,7 +14,7 @@ import (
 func essential(op fsm.Op, v fsm.Value) bool {
 	switch op.Resource {
 	case "nodes", "leases.coordination.k8s.io", "endpoints", "endpointslices.discovery.k8s.io", "persistentvolumes",
-		"volumeattachments.storage.k8s.io":
+		"volumeattachments.storage.k8s.io", copies.Store:
 		return true
 	case "pods", "persistentvolumeclaims":
 		return op.Verb == fsm.Update || metav1.GetControllerOfNoCopy(v) != nil

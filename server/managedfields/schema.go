@@ -78,6 +78,7 @@ var builtinTypes = sync.OnceValues(func() (types, error) {
 	if err == nil {
 		all.addDefinition()
 		all.addAPIService()
+		all.addVolumeCopies()
 	}
 	return all, err
 })

@@ -4,13 +4,13 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/selection"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -29,8 +29,8 @@ const (
 	fieldNamespace = "metadata.namespace"
 )
 
-// fieldIndexes names the indexes that hold each object once, under the value of a field.
-var fieldIndexes = map[string]string{"spec.nodeName": kinds.ByNode}
+// fieldIndexes names the indexes that hold each object under the values of a field.
+var fieldIndexes = map[string]string{"spec.nodeName": kinds.ByNode, copies.NodeField: kinds.ByCopy}
 
 // selector is the objects of a scope that the selectors of a list or watch let through.
 type selector struct {
@@ -44,10 +44,10 @@ type selector struct {
 	err error
 }
 
-// requirement is one on a field that get reads.
+// requirement is one on a field that has tests for a value.
 type requirement struct {
 	fields.Requirement
-	get func(fsm.Value) string
+	has func(v fsm.Value, value string) bool
 }
 
 // selector joins the scope with the options' selectors. A field that the kind does not offer is an error, because to
@@ -61,10 +61,10 @@ func (sc Scope) selector(o ListOptions) (*selector, error) {
 		return s, nil
 	}
 	for _, r := range o.FieldSelector.Requirements() {
-		get := sc.getter(r.Field)
+		has := sc.tester(r.Field)
 		switch {
-		case get != nil:
-			s.cheap = append(s.cheap, requirement{r, get})
+		case has != nil:
+			s.cheap = append(s.cheap, requirement{r, has})
 		case sc.offers(r.Field):
 			s.others = append(s.others, r)
 		default:
@@ -74,16 +74,16 @@ func (sc Scope) selector(o ListOptions) (*selector, error) {
 	return s, nil
 }
 
-// getter returns how to read a field by itself, or nil.
-func (sc Scope) getter(field string) func(fsm.Value) string {
+// tester returns a function that tests one field for a value, or nil. A field in a list has the values of all items.
+func (sc Scope) tester(field string) func(fsm.Value, string) bool {
 	index := sc.Kind.Indexes[fieldIndexes[field]]
 	switch {
 	case field == fieldName:
-		return fsm.Value.GetName
+		return func(v fsm.Value, name string) bool { return v.GetName() == name }
 	case field == fieldNamespace && sc.Kind.Namespaced:
-		return fsm.Value.GetNamespace
+		return func(v fsm.Value, namespace string) bool { return v.GetNamespace() == namespace }
 	case index != nil:
-		return func(v fsm.Value) string { return strings.Join(index(v), "") } // there is one: this copies nothing
+		return func(v fsm.Value, value string) bool { return slices.Contains(index(v), value) }
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func (s *selector) all() bool { return s.labels == nil && len(s.cheap) == 0 && l
 // that costs.
 func (s *selector) matches(ctx context.Context, v fsm.Value) bool {
 	for _, r := range s.cheap {
-		if !meets(r.Requirement, r.get(v)) {
+		if !meets(r.Requirement, r.has(v, r.Value)) {
 			return false
 		}
 	}
@@ -116,11 +116,11 @@ func (s *selector) matches(ctx context.Context, v fsm.Value) bool {
 		return false
 	}
 	set := s.Kind.Fields(v)
-	return !slices.ContainsFunc(s.others, func(r fields.Requirement) bool { return !meets(r, set.Get(r.Field)) })
+	return !slices.ContainsFunc(s.others, func(r fields.Requirement) bool { return !meets(r, set.Get(r.Field) == r.Value) })
 }
 
-func meets(r fields.Requirement, value string) bool {
-	return (value == r.Value) == (r.Operator != selection.NotEquals)
+func meets(r fields.Requirement, equal bool) bool {
+	return equal == (r.Operator != selection.NotEquals)
 }
 
 // exactly returns the value that the selectors demand of a field.

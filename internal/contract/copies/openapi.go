@@ -1,0 +1,75 @@
+package copies
+
+// The methods in this file give the API's OpenAPI documents the names and descriptions that kubectl explain shows.
+
+const modelPrefix = "dev.holt.volumes.v1."
+
+// OpenAPIModelName names the type's schema.
+func (VolumeCopies) OpenAPIModelName() string { return modelPrefix + "VolumeCopies" }
+
+// OpenAPIModelName names the type's schema.
+func (List) OpenAPIModelName() string { return modelPrefix + "VolumeCopiesList" }
+
+// OpenAPIModelName names the type's schema.
+func (Spec) OpenAPIModelName() string { return modelPrefix + "VolumeCopiesSpec" }
+
+// OpenAPIModelName names the type's schema.
+func (Copy) OpenAPIModelName() string { return modelPrefix + "Copy" }
+
+// OpenAPIModelName names the type's schema.
+func (Mirror) OpenAPIModelName() string { return modelPrefix + "Mirror" }
+
+// SwaggerDoc describes the type and its fields.
+func (VolumeCopies) SwaggerDoc() map[string]string {
+	return map[string]string{
+		"":         "VolumeCopies records the disk images of a sized or replicated volume, or of a volume snapshot. Holt writes it; use holt volume.",
+		"metadata": "Standard object's metadata. The name is that of the PersistentVolume.",
+		"spec":     "The size, the copies and their states.",
+	}
+}
+
+// SwaggerDoc describes the type and its fields.
+func (List) SwaggerDoc() map[string]string {
+	return map[string]string{"": "VolumeCopiesList is a list of VolumeCopies.", "metadata": "Standard list metadata.", "items": "The records."}
+}
+
+// SwaggerDoc describes the fields.
+func (Spec) SwaggerDoc() map[string]string {
+	return map[string]string{
+		"request":  "The size of the disk image that the claim needs, in bytes.",
+		"capacity": "The size that the file system fills, in bytes. It is zero until the volume is formatted or copied.",
+		"fsType":   "ext4 or xfs. It is empty for volumeMode Block.",
+		"source":   "The record whose content the volume begins with.",
+		"mayPause": "Whether the writes to the source may wait while it is copied.",
+		"snapshot": "Whether this is a volume snapshot.",
+		"copies":   "The disk images, at most one on each node.",
+		"mirror":   "The state of a replicated volume.",
+	}
+}
+
+// SwaggerDoc describes the fields.
+func (Copy) SwaggerDoc() map[string]string {
+	return map[string]string{
+		"node":    "The node that has the disk image.",
+		"id":      "A number that is higher than that of every earlier copy of the volume.",
+		"state":   "Current has every acknowledged write, Stale may lack writes, Joining is being filled, and Retired was replaced.",
+		"size":    "The reserved bytes. It is zero until the disk image is made.",
+		"problem": "Why the node cannot do its part, and the next step.",
+		"failed":  "Whether the disk image is missing, or its disk has failed.",
+		"address": "The IP address at which a replicated volume's copy listens.",
+		"moveTo":  "The node that is to get a replicated volume's copy instead.",
+	}
+}
+
+// SwaggerDoc describes the fields.
+func (Mirror) SwaggerDoc() map[string]string {
+	return map[string]string{
+		"primary":      "The only node that may open the volume.",
+		"inUse":        "Whether the primary may have the volume open.",
+		"counter":      "How often the primary has declared its peer Stale.",
+		"port":         "The TCP port on both nodes.",
+		"secret":       "Authenticates the two copies to each other. The server replaces an empty secret by a random one.",
+		"restored":     "Whether the record comes from a backup, and the copies have not met since.",
+		"lossAccepted": "Whether a person has let the primary open a copy that may lack writes.",
+	}
+}
