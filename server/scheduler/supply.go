@@ -91,22 +91,12 @@ func (s *supply) refuse(node *corev1.Node) string {
 		return reasonNoVolume
 	case s.selected == node.Name:
 		return ""
-	case s.selected != "" || !allowed(s.class, node):
+	case s.selected != "" || !volumeutil.Allows(s.class, node):
 		return reasonNoVolume
 	case s.pools != nil && s.left(node) < 0:
 		return reasonNoSpace
 	}
 	return ""
-}
-
-// allowed evaluates a class's topologies, which are alternatives.
-func allowed(class *storagev1.StorageClass, node *corev1.Node) bool {
-	return len(class.AllowedTopologies) == 0 || slices.ContainsFunc(class.AllowedTopologies, func(t corev1.TopologySelectorTerm) bool {
-		return len(t.MatchLabelExpressions) > 0 && !slices.ContainsFunc(t.MatchLabelExpressions, func(r corev1.TopologySelectorLabelRequirement) bool {
-			value, has := node.Labels[r.Key]
-			return !has || !slices.Contains(r.Values, value)
-		})
-	})
 }
 
 // capacityScore prefers the nodes on which the pod's new volumes leave most of the reported capacity free.

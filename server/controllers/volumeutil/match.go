@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
@@ -123,4 +124,14 @@ func selects(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) bool 
 func Reachable(pv *corev1.PersistentVolume, node *corev1.Node) bool {
 	a := pv.Spec.NodeAffinity
 	return a == nil || nodeselector.Matches(node, a.Required) && !localvolume.MoveOf(pv).Active
+}
+
+// Allows evaluates a class's topologies, which are alternatives.
+func Allows(class *storagev1.StorageClass, node *corev1.Node) bool {
+	return len(class.AllowedTopologies) == 0 || slices.ContainsFunc(class.AllowedTopologies, func(t corev1.TopologySelectorTerm) bool {
+		return len(t.MatchLabelExpressions) > 0 && !slices.ContainsFunc(t.MatchLabelExpressions, func(r corev1.TopologySelectorLabelRequirement) bool {
+			value, has := node.Labels[r.Key]
+			return !has || !slices.Contains(r.Values, value)
+		})
+	})
 }

@@ -1,0 +1,45 @@
+package volumeutil
+
+import (
+	"cmp"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// Record returns the VolumeCopies, or nil.
+func Record(v fsm.View, name string) *copies.VolumeCopies {
+	return get[*copies.VolumeCopies](v, fsm.Key{Resource: copies.Store, Name: name})
+}
+
+// IsDiskImage reports whether the volume belongs to Holt's own driver.
+func IsDiskImage(pv *corev1.PersistentVolume) bool {
+	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver
+}
+
+// RecordOf returns the record of a volume, or nil. Only the volume of a record's name gets it, so no record has two volumes.
+func RecordOf(v fsm.View, pv *corev1.PersistentVolume) *copies.VolumeCopies {
+	if !IsDiskImage(pv) || pv.Spec.CSI.VolumeHandle != pv.Name {
+		return nil
+	}
+	if record := Record(v, pv.Name); record != nil && !record.Spec.Snapshot {
+		return record
+	}
+	return nil
+}
+
+// VolumeName returns the name of the claim's volume, or the name that a new volume for the claim gets.
+func VolumeName(c *corev1.PersistentVolumeClaim) string {
+	return cmp.Or(c.Spec.VolumeName, "pvc-"+string(c.UID))
+}
+
+// IsSource reports whether a record is still being copied from the named record, which must not be deleted until then.
+func IsSource(v fsm.View, name string) bool {
+	for range v.ByIndex(copies.Store, kinds.BySource, name) {
+		return true
+	}
+	return false
+}

@@ -1,0 +1,98 @@
+package volumeutil
+
+import (
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// Room counts the bytes that nodes have left for disk images: in one view, and after the changes of one plan.
+// It is not safe for concurrent use.
+type Room struct {
+	view    fsm.View
+	offers  map[string]*copies.Offer // Bytes is what is left
+	planned map[string]*copies.Spec
+}
+
+// NewRoom returns the room in a view. It reads a node's offer and records when it first needs them.
+func NewRoom(v fsm.View) *Room {
+	return &Room{view: v, offers: map[string]*copies.Offer{}, planned: map[string]*copies.Spec{}}
+}
+
+// Reserved returns the bytes that the disk images on a node have, or are about to get.
+func Reserved(v fsm.View, node string) (bytes int64) {
+	for o := range v.ByIndex(copies.Store, kinds.ByCopy, node) {
+		bytes += reservedBy(&o.Value.(*copies.VolumeCopies).Spec, node)
+	}
+	return bytes
+}
+
+func reservedBy(spec *copies.Spec, node string) int64 {
+	switch c := spec.On(node); {
+	case c == nil:
+		return 0
+	case c.State == copies.Retired:
+		return c.Size
+	default:
+		return max(spec.Request, c.Size)
+	}
+}
+
+func (r *Room) offer(node string) *copies.Offer {
+	if r.offers[node] == nil {
+		var offer copies.Offer
+		if n := nodeNamed(r.view, node); n != nil {
+			offer = copies.OfferOf(n)
+		}
+		offer.Bytes -= Reserved(r.view, node)
+		r.offers[node] = &offer
+	}
+	return r.offers[node]
+}
+
+func nodeNamed(v fsm.View, name string) *corev1.Node {
+	return get[*corev1.Node](v, fsm.Key{Resource: "nodes", Name: name})
+}
+
+// Free returns the bytes that a node has left. They are negative if its offer has shrunk below its disk images.
+func (r *Room) Free(node string) int64 { return r.offer(node).Bytes }
+
+// Take counts the Spec that a plan writes to the named record, which may be new.
+func (r *Room) Take(name string, spec *copies.Spec) {
+	old := r.spec(name)
+	for _, c := range spec.Copies {
+		r.offer(c.Node).Bytes -= reservedBy(spec, c.Node) - reservedBy(old, c.Node)
+	}
+	r.planned[name] = spec
+}
+
+// spec returns the planned or stored Spec of a record, or an empty Spec.
+func (r *Room) spec(name string) *copies.Spec {
+	if spec := r.planned[name]; spec != nil {
+		return spec
+	}
+	if record := Record(r.view, name); record != nil {
+		return &record.Spec
+	}
+	return &copies.Spec{}
+}
+
+// Refusal says why a node cannot get a new copy of the volume, or nothing. The text follows the words "node NAME".
+func (r *Room) Refusal(node string, spec *copies.Spec) string {
+	switch offer := r.offer(node); {
+	case offer.NoSized != "":
+		return "cannot have disk images: " + offer.NoSized
+	case offer.NoXFS != "" && spec.FSType == "xfs":
+		return "cannot have XFS volumes: " + offer.NoXFS
+	case offer.NoReplicated != "" && spec.Mirror != nil:
+		return "cannot have replicated volumes: " + offer.NoReplicated
+	case offer.Bytes < spec.Request:
+		return fmt.Sprintf("cannot reserve %s for the volume", resource.NewQuantity(spec.Request, resource.BinarySI))
+	}
+	return ""
+}
