@@ -15,12 +15,14 @@ import (
 
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/server/volumesnapshotapi"
 )
 
 func newVolume() *cobra.Command {
 	cmd := &cobra.Command{Use: "volume", Short: "List, move, export and import persistent volumes",
 		Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newVolumeList(), newVolumeMove(), newVolumeExport(), newVolumeImport(), newVolumePromote())
+	cmd.AddCommand(newVolumeList(), newVolumeMove(), newVolumeExport(), newVolumeImport(), newVolumePromote(),
+		newBundleInstall("install-snapshots", "volume snapshots and the VolumeSnapshotClass holt", volumesnapshotapi.Bundle))
 	return cmd
 }
 

@@ -50,6 +50,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/controllers/ttlafterfinished"
 	"github.com/holt-project/holt/server/controllers/volumeprotection"
+	"github.com/holt-project/holt/server/controllers/volumesnapshot"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/sites"
@@ -149,6 +150,7 @@ func otherControllers(cfg *Config, reg *kinds.Registry, issuer *tokens.Authority
 		volumeprotection.NewClaims(),
 		volumeprotection.NewVolumes(),
 		volumeprotection.NewAttributes(),
+		volumesnapshot.New(),
 	)
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/bundle"
 	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/ingress"
@@ -29,6 +30,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/sites/gatewayapi"
+	"github.com/holt-project/holt/server/volumesnapshotapi"
 	"github.com/holt-project/holt/server/writepath"
 )
 
@@ -108,8 +110,8 @@ func (b *Bootstrapper) ensure(ctx context.Context) error {
 		}
 		ops = append(ops, op)
 	}
-	if b.cfg.Sites && b.Secrets() != nil {
-		definitions, err := gatewayapi.Bundle().CreateOps(b.objects.kinds, time.Now())
+	for _, api := range b.bundles() {
+		definitions, err := api.CreateOps(b.objects.kinds, time.Now())
 		if err != nil {
 			return err
 		}
@@ -119,6 +121,17 @@ func (b *Bootstrapper) ensure(ctx context.Context) error {
 		_, err = b.objects.propose(ctx, ops) // an object that exists by now fails only its own op
 	}
 	return err
+}
+
+// bundles returns the APIs of a new cluster. An existing cluster gets them only on request, because they end its rollback to v0.1.0.
+func (b *Bootstrapper) bundles() []bundle.Bundle {
+	switch {
+	case b.Secrets() == nil:
+		return nil
+	case b.cfg.Sites:
+		return []bundle.Bundle{volumesnapshotapi.Bundle(), gatewayapi.Bundle()}
+	}
+	return []bundle.Bundle{volumesnapshotapi.Bundle()}
 }
 
 func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {

@@ -274,6 +274,7 @@ var controllerSiblings = map[string][]string{
 	"server/controllers/ttlafterfinished":        {"server/controllers/jobutil"},
 	"server/controllers/ephemeral":               {"server/controllers/podutil", "server/controllers/volumeutil"},
 	"server/controllers/persistentvolume":        {"server/controllers/volumeutil"},
+	"server/controllers/volumesnapshot":          {"server/controllers/volumeutil"},
 	"server/controllers/daemonset":               {"server/controllers/podutil", "server/controllers/history"},
 	"server/controllers/disruption":              {"server/controllers/podutil"},
 	"server/controllers/statefulset":             {"server/controllers/podutil", "server/controllers/history"},

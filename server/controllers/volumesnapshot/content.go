@@ -1,0 +1,139 @@
+package volumesnapshot
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	snapshotv1 "github.com/kubernetes-csi/external-snapshotter/client/v8/apis/volumesnapshot/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// roomPause is the time after which a content looks again for room on its node.
+const roomPause = 10 * time.Second
+
+type content = snapshotv1.VolumeSnapshotContent
+
+func (p *planner) record(key fsm.Key) *copies.VolumeCopies {
+	return volumeutil.Record(p.view, p.watch(key).Name)
+}
+
+// content plans the next step of a content of Holt's driver.
+func (p *planner) content(c *content) {
+	key := volumeutil.ContentRecordKey(c)
+	record := p.record(key)
+	if record != nil && !record.Spec.Snapshot {
+		record = nil
+	}
+	if c.DeletionTimestamp != nil && !p.hasSnapshot(c) {
+		p.deleteContent(c, record)
+		return
+	}
+	if c.DeletionTimestamp == nil && p.addFinalizer(p.key, contentFinalizer) {
+		return
+	}
+	old := ptr.Deref(c.Status, snapshotv1.VolumeSnapshotContentStatus{})
+	next := old
+	var err error
+	switch {
+	case record != nil && record.DeletionTimestamp == nil:
+		next.SnapshotHandle, err = &record.Name, problemOf(record)
+	case record != nil || old.SnapshotHandle != nil || c.Spec.Source.VolumeHandle == nil:
+		err = fmt.Errorf("no volume snapshot has the handle %q; see kubectl get volumecopies", key.Name)
+	default:
+		if err = p.createRecord(c, key.Name); err == nil {
+			return
+		}
+	}
+	next.ReadyToUse, next.Error = new(err == nil && record.Spec.Capacity > 0), nil
+	if err != nil {
+		next.Error = p.warn(old.Error, "SnapshotCreationFailed", err)
+	} else if *next.ReadyToUse {
+		next.RestoreSize = new(max(record.Spec.Request, record.Spec.Capacity))
+		next.CreationTime = new(ptr.Deref(old.CreationTime, p.takenAt(c, record).UnixNano()))
+	}
+	p.setStatus(&old, &next)
+}
+
+// takenAt returns the time of a record that has just become ready. The agent may have waited long for the volume to be unused.
+func (p *planner) takenAt(c *content, record *copies.VolumeCopies) time.Time {
+	if c.Spec.Source.SnapshotHandle != nil {
+		return record.CreationTimestamp.Time
+	}
+	return p.now
+}
+
+// problemOf returns the reason why the agent cannot fill or keep a volume snapshot's image.
+func problemOf(record *copies.VolumeCopies) error {
+	for _, c := range record.Spec.Copies {
+		if c.State == copies.Current && (c.Failed || c.Problem != "" && record.Spec.Capacity == 0) {
+			return fmt.Errorf("node %s: %s", c.Node, c.Problem)
+		}
+	}
+	return nil
+}
+
+// createRecord asks the agent of the volume's node for a copy.
+func (p *planner) createRecord(c *content, name string) error {
+	if c.Spec.VolumeSnapshotRef.UID == "" {
+		return errors.New("spec.source.volumeHandle needs spec.volumeSnapshotRef.uid; use spec.source.snapshotHandle, or create only a VolumeSnapshot")
+	}
+	class, err := p.class(c.Spec.VolumeSnapshotClassName)
+	if err != nil {
+		return err
+	}
+	volume := p.record(fsm.Key{Resource: copies.Store, Name: *c.Spec.Source.VolumeHandle})
+	if volume == nil {
+		return fmt.Errorf("the volume %s does not exist", *c.Spec.Source.VolumeHandle)
+	}
+	source, err := volumeutil.AsSource(p.view, volume)
+	if err != nil {
+		return err
+	}
+	record := &copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: name},
+		Spec: copies.Spec{Snapshot: true, Request: source.Size(), FSType: volume.Spec.FSType,
+			Copies: []copies.Copy{{Node: source.Node, ID: 1, State: copies.Current}}}}
+	if err := source.Fill(&record.Spec); err != nil {
+		return err
+	}
+	record.Spec.MayPause = record.Spec.MayPause || class.Parameters["mayPause"] == "true"
+	if refusal := volumeutil.NewRoom(p.view).Refusal(source.Node, &record.Spec); refusal != "" {
+		p.At(p.now.Add(roomPause))
+		return fmt.Errorf("node %s %s; delete volumes or volume snapshots there, or move the volume", source.Node, refusal)
+	}
+	if p.reservedAt == p.view.Revision() && p.reservedBy != p.key { // this view lacks the other plan's record
+		p.At(p.now)
+		return nil
+	}
+	p.reservedAt, p.reservedBy = p.view.Revision(), p.key
+	p.Create(copies.Store, record)
+	return nil
+}
+
+// hasSnapshot reports whether the content's volume snapshot exists. A deleted content waits for it, as in Kubernetes.
+func (p *planner) hasSnapshot(c *content) bool {
+	ref := c.Spec.VolumeSnapshotRef
+	o, ok := p.view.Get(p.watch(fsm.Key{Resource: volumeutil.Snapshots, Namespace: ref.Namespace, Name: ref.Name}))
+	return ok && o.Value.GetUID() == ref.UID
+}
+
+// deleteContent applies the deletion policy. It does not wait for the node, which removes the image when it can.
+func (p *planner) deleteContent(c *content, record *copies.VolumeCopies) {
+	if c.Spec.DeletionPolicy != snapshotv1.VolumeSnapshotContentDelete || record == nil || record.DeletionTimestamp != nil {
+		p.removeFinalizers(p.key, contentFinalizer)
+		return
+	}
+	for o := range p.view.ByIndex(copies.Store, kinds.BySource, record.Name) {
+		p.watch(o.Key)
+		p.tell(corev1.EventTypeNormal, "SnapshotDeletePending", fmt.Sprintf("waiting until the volume %s is restored", o.Name))
+		return
+	}
+	p.Delete(copies.Store, record.DeepCopy())
+}
