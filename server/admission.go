@@ -67,6 +67,7 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 			admission.OneDefaultPriority(),
 			admission.ClaimResize(),
 			admission.NodeRemoval,
+			admission.RecordInUse,
 			admission.ACMESettings(),
 			admission.ServiceCIDRs(cfg.clusterCIDRs(), balancerRanges(cfg.LoadBalancerRanges), cfg.Bind, cfg.VirtualIP),
 			admission.LoadBalancerRanges(cfg.clusterCIDRs()),

@@ -61,6 +61,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.VirtualIP) }}))
 		run(newWriter(chain), siteControllers(site)...)
 		run(newWriter(chain), serviceControllers(cfg, site)...)
+		wg.Go(func() { boot.AddStorageClasses(ctx) })
 		wg.Go(func() { c.purger.Run(ctx) })
 		run(storagemigration.Writer{Kinds: m.kinds, Next: newWriter(chain.Builtin())}, storagemigration.New(m.kinds))
 		wg.Go(func() {

@@ -3,13 +3,16 @@ package admission
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 const (
@@ -104,4 +107,20 @@ func classOf(c *corev1.PersistentVolumeClaim) string {
 		return *c.Spec.StorageClassName
 	}
 	return ""
+}
+
+// RecordInUse is the step that refuses to delete the VolumeCopies of a PersistentVolume, or of a source that is being copied.
+// The agents would remove the data.
+func RecordInUse(_ context.Context, a *Attributes) error {
+	record, ok := a.Old.(*copies.VolumeCopies)
+	if !ok || a.Operation != Delete || record.DeletionTimestamp != nil {
+		return nil
+	}
+	if _, used := a.View.Get(fsm.Key{Resource: "persistentvolumes", Name: record.Name}); used {
+		return a.Forbid(fmt.Errorf("it has the data of %s; delete the claim and the PersistentVolume first", volumeTitle(a, record.Name)))
+	}
+	for o := range a.View.ByIndex(copies.Store, kinds.BySource, record.Name) {
+		return a.Forbid(fmt.Errorf("%s is being copied from it; wait for that", o.Name))
+	}
+	return nil
 }

@@ -1,6 +1,8 @@
 package failover
 
 import (
+	"slices"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -35,12 +37,16 @@ func controllerOf(pod *corev1.Pod) (fsm.Key, bool) {
 
 // Movable reports whether the pod is a replica whose replacement could run on another node than its own. It considers
 // volumes, node selectors and node affinity. It ignores what changes by itself: room, taints and other pods.
+// So a replicated volume counts even while its second copy is Stale or is about to be replaced.
 func Movable(v fsm.View, pod *corev1.Pod, own *corev1.Node) bool {
 	owner, ok := controllerOf(pod)
 	if !ok || templateNode(v, owner) == own.Name {
 		return false
 	}
 	volumes := claimedVolumes(v, pod)
+	if slices.ContainsFunc(volumes, func(pv *corev1.PersistentVolume) bool { return hasOneCopy(v, pv) }) {
+		return false
+	}
 	fits := func(node *corev1.Node) bool {
 		for _, pv := range volumes {
 			if pv.Spec.HostPath != nil && pv.Spec.NodeAffinity == nil || !volumeutil.Reachable(pv, node) {
@@ -58,6 +64,11 @@ func Movable(v fsm.View, pod *corev1.Pod, own *corev1.Node) bool {
 		}
 	}
 	return alone && fits(twin(own))
+}
+
+func hasOneCopy(v fsm.View, pv *corev1.PersistentVolume) bool {
+	record := volumeutil.RecordOf(v, pv)
+	return record != nil && record.Spec.Mirror == nil
 }
 
 // twin returns a node like the given node, with another name. It stands for the next node of a cluster of one.

@@ -18,7 +18,7 @@ type attempt struct {
 
 // begin starts an attempt to place the pod.
 func (cache *clusterCache) begin(pod *corev1.Pod, history *provisioning) *attempt {
-	cache.attempt = attempt{volumes: volumesOf(cache.view, pod), devices: cache.devices.Request(pod), provisioning: history}
+	cache.attempt = attempt{volumes: cache.volumesOf(pod), devices: cache.devices.Request(pod), provisioning: history}
 	return &cache.attempt
 }
 
@@ -89,6 +89,9 @@ func (r *round) refuse(w *waiting, d *decision, nominated []*placed) {
 		r.state.queue.retry(w, r.now)
 	} else {
 		nodeName, message = r.preempt(w.pod, d, nominated)
+		if a.volumes.usesImages() {
+			d.wakes |= copiesChanged | nodeTaints // a second copy needs a node that is Ready and not cordoned
+		}
 		r.state.queue.park(w, d.wakes, r.now)
 	}
 	if d.soon || a.volumes.brief() {

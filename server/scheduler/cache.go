@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
@@ -55,6 +56,10 @@ type clusterCache struct {
 	view       fsm.View // the state that the cache reflects; claims and volumes are read from it
 	scratch    scratch  // of one decision at a time
 	attempt    attempt
+
+	// diskRoom and selected last for one round. selected has the nodes that the round has chosen for new disk images, by claim.
+	diskRoom *volumeutil.Room
+	selected map[types.UID]string
 }
 
 func newClusterCache() *clusterCache {

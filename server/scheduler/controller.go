@@ -5,8 +5,10 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
@@ -27,7 +29,7 @@ const (
 // watched are the resources that decisions depend on, in the order in which a plan reads their changes.
 var watched = []string{"namespaces", "nodes", "pods", budgets,
 	volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes, volumeutil.Drivers, capacities, volumeutil.CSINodes, volumeutil.Attachments,
-	dra.Classes, dra.TaintRules, dra.Slices, dra.Claims}
+	copies.Store, volumeutil.Snapshots, volumeutil.SnapshotContents, dra.Classes, dra.TaintRules, dra.Slices, dra.Claims}
 
 // pass is the key whose one plan places all pods that wait.
 var pass = []fsm.Key{{Resource: "scheduler", Name: "pass"}}
@@ -141,7 +143,7 @@ func (r *round) catchUp() {
 			r.state.changed[o.Key] = true
 		}
 	}
-	r.state.cache.view = r.view
+	r.state.cache.view, r.state.cache.diskRoom, r.state.cache.selected = r.view, nil, map[types.UID]string{}
 	r.beginDevices()
 	for _, resource := range watched {
 		for k := range r.state.changed {
@@ -173,6 +175,8 @@ func (r *round) read(k fsm.Key) event {
 		return budgetChanged
 	case volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes, volumeutil.Drivers, capacities:
 		return storageChanged
+	case copies.Store, volumeutil.Snapshots, volumeutil.SnapshotContents:
+		return copiesChanged
 	case volumeutil.CSINodes, volumeutil.Attachments:
 		return limitsChanged
 	case dra.Classes:

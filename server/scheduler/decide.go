@@ -44,7 +44,7 @@ func (cache *clusterCache) decide(pod *corev1.Pod, nominated []*placed, profile 
 	if len(slots) == 0 {
 		return cache.refused(append(cache.checks(pod, anyFilter), withoutNominated...))
 	}
-	slots = cache.attempt.provisioning.leastFailed(cache, slots)
+	slots = cache.attempt.volumes.readiest(cache, cache.attempt.provisioning.leastFailed(cache, slots))
 	return decision{on: cache.slots[cache.pick(pod, slots, profile.scores, known)]}
 }
 

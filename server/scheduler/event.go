@@ -6,6 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+
+	"github.com/holt-project/holt/internal/contract/copies"
 )
 
 // event is a set of changes in the cluster. A parked pod is tried again only after a change that could help it.
@@ -23,6 +25,7 @@ const (
 	namespaceChanged
 	budgetChanged
 	storageChanged
+	copiesChanged  // a record of disk images, a volume snapshot, or the offer of a node
 	limitsChanged  // the drivers of a node, or its attached volumes
 	devicesChanged // devices were published, deallocated or untainted
 	searchResumed  // a search for devices may go on
@@ -36,6 +39,9 @@ func nodeChanges(old, obj *corev1.Node) event {
 	}
 	if !equality.Semantic.DeepEqual(old.Status.Allocatable, obj.Status.Allocatable) {
 		what |= nodeRoom
+	}
+	if old.Annotations[copies.OfferAnnotation] != obj.Annotations[copies.OfferAnnotation] {
+		what |= copiesChanged
 	}
 	if old.Spec.Unschedulable != obj.Spec.Unschedulable || !slices.EqualFunc(old.Spec.Taints, obj.Spec.Taints, sameTaint) ||
 		(old.DeletionTimestamp == nil) != (obj.DeletionTimestamp == nil) {

@@ -43,6 +43,7 @@ var filters = []*filter{
 	{name: "VolumeRestrictions", wakes: podGone | storageChanged, prepare: checkSinglePod},
 	{name: "NodeVolumeLimits", wakes: nodeAdded | podGone | storageChanged | limitsChanged, prepare: checkVolumeLimits},
 	{name: "VolumeBinding", wakes: nodeAdded | nodeLabels | storageChanged, unresolvable: true, prepare: checkVolumes},
+	{name: "VolumeCopies", wakes: nodeGone | podGone | storageChanged, unresolvable: true, prepare: checkCopies},
 	{name: "PodTopologySpread", interPod: true, wakes: nodeAdded | nodeGone | nodeLabels | nodeTaints | podAdded | podGone | podChanged, prepare: checkSpread},
 	{name: "InterPodAffinity", interPod: true, wakes: nodeAdded | nodeLabels | podAdded | podGone | podChanged | namespaceChanged, unresolvable: true, prepare: checkAffinity},
 	{name: "InterPodAntiAffinity", interPod: true, wakes: nodeAdded | nodeLabels | podGone | podChanged | namespaceChanged, prepare: checkAntiAffinity},

@@ -150,7 +150,9 @@ func (q *queue) at(w *waiting, t time.Time) {
 func (q *queue) wake(what event, now time.Time) {
 	if what != 0 {
 		for _, w := range q.idle {
-			if w.wakes&what != 0 {
+			if w.wakes&what&copiesChanged != 0 { // a failover must not wait for a backoff
+				q.activate(w)
+			} else if w.wakes&what != 0 {
 				q.backoff(w, now)
 			}
 		}

@@ -20,6 +20,8 @@ type supply struct {
 	class *storagev1.StorageClass
 	// selected is the node on which the volume is being provisioned. The pod can go nowhere else.
 	selected string
+	// impossible says why the class cannot serve the claim on any node.
+	impossible string
 	// pools has the CSIStorageCapacities with room for the claim, by a label that their nodes need. It is nil if the driver
 	// reports no capacity.
 	pools map[demand][]storagePool
@@ -89,6 +91,8 @@ func (s *supply) refuse(node *corev1.Node) string {
 	switch {
 	case s.class.Provisioner == volumeutil.NoProvisioner:
 		return reasonNoVolume
+	case s.impossible != "":
+		return s.impossible
 	case s.selected == node.Name:
 		return ""
 	case s.selected != "" || !volumeutil.Allows(s.class, node):

@@ -1,13 +1,16 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 )
@@ -33,6 +36,13 @@ type volumes struct {
 	// candidates and supplies have an entry for each delayed claim.
 	candidates []volumeCandidates
 	supplies   []supply
+	// orders has an entry for each delayed claim, which is nil unless the claim still needs room for a disk image.
+	orders []*volumeutil.Order
+	room   func() *volumeutil.Room
+	// selected is the cache's.
+	selected map[types.UID]string
+	// records has the disk images of the bound claims.
+	records map[claimKey]*copies.Spec
 }
 
 // checkVolumes is about the volumes that a pod has, or is to get once it has a node.
@@ -48,7 +58,8 @@ func checkVolumes(cache *clusterCache, _ *corev1.Pod) check {
 }
 
 // volumesOf looks at the pod's claims; nil if it has none.
-func volumesOf(v fsm.View, pod *corev1.Pod) *volumes {
+func (cache *clusterCache) volumesOf(pod *corev1.Pod) *volumes {
+	v := cache.view
 	var all *volumes
 	for i := range pod.Spec.Volumes {
 		name, ephemeral := volumeutil.ClaimOf(pod, &pod.Spec.Volumes[i])
@@ -56,7 +67,7 @@ func volumesOf(v fsm.View, pod *corev1.Pod) *volumes {
 			continue
 		}
 		if all == nil {
-			all = &volumes{view: v}
+			all = &volumes{view: v, room: cache.imageRoom, selected: cache.selected}
 		}
 		c := volumeutil.Claim(v, pod.Namespace, name)
 		if why := unusable(v, pod, c, name, ephemeral); why != "" {
@@ -106,6 +117,7 @@ func (s *volumes) add(c *corev1.PersistentVolumeClaim) {
 	}
 	if pv := volumeutil.Volume(s.view, c.Spec.VolumeName); pv != nil {
 		s.bound = append(s.bound, pv)
+		s.addRecord(c, pv)
 	} else {
 		s.stop = fmt.Sprintf("persistentvolumeclaim %q bound to non-existent persistentvolume %q", c.Name, c.Spec.VolumeName)
 	}
@@ -120,7 +132,16 @@ func (s *volumes) findFree() {
 	}
 	for _, c := range s.delayed {
 		s.candidates = append(s.candidates, newVolumeCandidates(c, free))
-		s.supplies = append(s.supplies, newSupply(s.view, c))
+		supply := newSupply(s.view, c)
+		supply.selected = cmp.Or(s.selected[c.UID], supply.selected)
+		order, err := orderOf(s.view, c)
+		if err != nil {
+			supply.impossible = fmt.Sprintf("node(s) cannot provision persistentvolumeclaim %q: %v", c.Name, err)
+		}
+		if err != nil || supply.selected != "" { // imageRoom counts a claim with a selected node
+			order = nil
+		}
+		s.supplies, s.orders = append(s.supplies, supply), append(s.orders, order)
 	}
 }
 
@@ -147,7 +168,7 @@ func (s *volumes) match(node *corev1.Node) (found []*corev1.PersistentVolume, wh
 			}
 		}
 	}
-	return found, ""
+	return found, s.refuseOrders(node, found)
 }
 
 // reserve binds or requests volumes on the node for the pod's delayed claims, and reports whether the pod must wait for them.
@@ -161,6 +182,10 @@ func (s *volumes) reserve(p *controllers.Plan, node *corev1.Node, asked *provisi
 		switch c := s.delayed[i]; {
 		case pv == nil:
 			asked.ask(p, c, node.Name)
+			if order := s.orders[i]; order != nil {
+				order.Place(s.room(), node.Name)
+				s.selected[c.UID] = node.Name
+			}
 		case pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID == "":
 			next := pv.DeepCopy()
 			if pv.Spec.ClaimRef == nil {

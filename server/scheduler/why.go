@@ -160,12 +160,17 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 		}
 		return []string{"Run the driver's DaemonSet on the node (" + c.why(slot)[0] + "); kubectl describe csinode " + n.obj.Name + " lists its drivers."}
 	case "VolumeBinding":
+		if why, image := strings.CutPrefix(c.why(slot)[0], "node(s) cannot "); image {
+			return []string{"The node cannot " + why + ". holt volume list shows what takes its room, and holt check on the machine what it lacks."}
+		}
 		if c.why(slot)[0] == reasonNoSpace {
 			return []string{"The CSI driver reports no capacity for the claim on this node: request less, or add storage. " +
 				"If kubectl get csistoragecapacities -A lists nothing for the class, start its provisioner with --enable-capacity."}
 		}
 		return []string{"Give the pod claims that this node can use (" + strings.Join(c.why(slot), ", ") +
 			"): create a volume that fits, or free the claim or its node."}
+	case "VolumeCopies":
+		return []string{"The pod runs only on a node that can open its volumes (" + c.why(slot)[0] + "); see holt volume list."}
 	case "DynamicResources":
 		return []string{deviceHelp(c.why(slot)[0])}
 	case "PodTopologySpread":

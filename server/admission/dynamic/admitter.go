@@ -8,6 +8,7 @@ import (
 	registrationv1 "k8s.io/api/admissionregistration/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/managedfields"
@@ -86,14 +87,14 @@ func (d *Admitter) begin(p *phase, a *admission.Attributes) *attempt {
 	return t
 }
 
-// reportsNodeHealth reports whether an agent writes its node's status or lease. A broken webhook must not make all
-// nodes look lost.
+// reportsNodeHealth reports whether an agent writes its node's status or lease, or the state of a disk image. A broken
+// webhook must not make all nodes look lost, or keep a replicated volume frozen.
 func reportsNodeHealth(a *admission.Attributes) bool {
 	if _, agent := a.User.NodeName(); !agent {
 		return false
 	}
 	resource := a.Kind.StoredAs()
-	return resource == "nodes" && a.Subresource == "status" || resource == "leases.coordination.k8s.io"
+	return resource == "nodes" && a.Subresource == "status" || resource == "leases.coordination.k8s.io" || resource == copies.Store
 }
 
 // Mutate applies the mutating policies and webhooks. After a change it runs the built-in steps again.

@@ -24,6 +24,9 @@ type user struct {
 func usersOf(v fsm.View, name corev1.UniqueVolumeName) (users []user) {
 	for o := range v.ByIndex(volumeutil.Volumes, kinds.ByCSIVolume, string(name)) {
 		pv := o.Value.(*corev1.PersistentVolume)
+		if volumeutil.IsDiskImage(pv) {
+			continue
+		}
 		claim := boundClaim(v, pv)
 		if driver := volumeutil.Driver(v, pv.Spec.CSI.Driver); claim == nil || driver != nil && !ptr.Deref(driver.Spec.AttachRequired, true) {
 			continue

@@ -41,6 +41,7 @@ func (b *binder) seek(c *corev1.PersistentVolumeClaim) {
 	}
 	switch class := volumeutil.ClassName(c); {
 	case delayed && c.Annotations[volumeutil.SelectedNode] == "":
+		b.provisioner.foresee(c)
 		b.tellWaiting(c)
 	case class != "":
 		if annotated := b.provisioner.provision(c, class); annotated {

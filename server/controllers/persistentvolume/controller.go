@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
@@ -14,7 +15,7 @@ import (
 
 const name = "persistentvolume-controller"
 
-// New returns the controller. Its keys are claims and volumes.
+// New returns the controller. Its keys are claims, volumes, records, and reservation.
 func New() controllers.Controller {
 	return controllers.Controller{
 		Name: name,
@@ -22,6 +23,7 @@ func New() controllers.Controller {
 			volumeutil.Claims:  ofClaim,
 			volumeutil.Volumes: ofVolume,
 			volumeutil.Classes: func(v fsm.View, _ *fsm.Object) []fsm.Key { return unbound(v) },
+			copies.Store:       ofRecord,
 			"pods":             ofPod,
 			"nodes":            ofNode,
 		},
@@ -33,21 +35,29 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	var p controllers.Plan
 	events := recorder{&p, v}
 	b := &binder{plan: &p, view: v, now: now, events: events, provisioner: provisioner{&p, v, now, events}}
-	if key.Resource == volumeutil.Claims {
-		if c := volumeutil.Claim(v, key.Namespace, key.Name); c != nil {
-			b.claim(c)
+	if key == reservation {
+		b.provisioner.reserve()
+	} else if o, exists := v.Get(key); exists {
+		switch obj := o.Value.(type) {
+		case *corev1.PersistentVolumeClaim:
+			b.claim(obj)
+		case *corev1.PersistentVolume:
+			b.volume(obj)
+		case *copies.VolumeCopies:
+			b.record(obj)
 		}
-	} else if pv := volumeutil.Volume(v, key.Name); pv != nil {
-		b.volume(pv)
 	}
 	return p
 }
 
-// ofClaim returns the claim, the volume that it names, and those that name it.
+// ofClaim returns the claim, the volume that it names, those that name it, and the record that was made for it.
 func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
 	keys := []fsm.Key{o.Key}
 	if c, ok := o.Value.(*corev1.PersistentVolumeClaim); ok && c.Spec.VolumeName != "" {
 		keys = append(keys, fsm.Key{Resource: volumeutil.Volumes, Name: c.Spec.VolumeName})
+	}
+	if record := volumeutil.Record(v, volumeutil.VolumeName(o.Value.(*corev1.PersistentVolumeClaim))); record != nil {
+		keys = append(keys, recordKey(record.Name))
 	}
 	for volume := range v.ByIndex(volumeutil.Volumes, kinds.ByClaim, o.Namespace+"/"+o.Name) {
 		keys = append(keys, volume.Key)
@@ -62,6 +72,9 @@ func ofVolume(v fsm.View, o *fsm.Object) []fsm.Key {
 		return nil
 	}
 	keys := []fsm.Key{o.Key}
+	if volumeutil.IsDiskImage(pv) {
+		keys = append(keys, recordKey(pv.Name))
+	}
 	if ref := pv.Spec.ClaimRef; ref != nil {
 		keys = append(keys, fsm.Key{Resource: volumeutil.Claims, Namespace: ref.Namespace, Name: ref.Name})
 	}
@@ -99,12 +112,15 @@ func ofPod(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// ofNode returns what waits for a node that is gone: volumes that are its folders, and claims that were to be.
+// ofNode returns what waits for a node that is gone: its folders and records, and claims that have selected it.
 func ofNode(v fsm.View, o *fsm.Object) []fsm.Key {
 	if _, exists := v.Get(o.Key); exists {
 		return nil
 	}
 	keys := unbound(v)
+	for record := range v.ByIndex(copies.Store, kinds.ByCopy, o.Name) {
+		keys = append(keys, record.Key)
+	}
 	for pv := range volumeutil.All(v) {
 		if localvolume.NodeOf(pv) == o.Name {
 			keys = append(keys, fsm.Key{Resource: volumeutil.Volumes, Name: pv.Name})

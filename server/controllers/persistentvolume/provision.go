@@ -11,8 +11,10 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
@@ -29,7 +31,7 @@ type provisioner struct {
 	events recorder
 }
 
-// provision creates a local volume for the claim, or asks the class's external provisioner. It reports whether it
+// provision creates a folder or a disk image for the claim, or asks the class's external provisioner. It reports whether it
 // annotated the claim for that provisioner.
 func (p provisioner) provision(c *corev1.PersistentVolumeClaim, className string) (annotated bool) {
 	class := volumeutil.Class(p.view, className)
@@ -39,6 +41,8 @@ func (p provisioner) provision(c *corev1.PersistentVolumeClaim, className string
 		p.refuse(c, fmt.Sprintf("storageclass.storage.k8s.io %q not found", className))
 	case class.Provisioner == localvolume.Provisioner:
 		p.provisionFolder(c, class)
+	case class.Provisioner == copies.Driver:
+		p.provisionImage(c, class)
 	case strings.HasPrefix(class.Provisioner, "kubernetes.io/"):
 		p.refuse(c, "no volume plugin matched name: "+class.Provisioner)
 	case p.askProvisioner(c, class.Provisioner):
@@ -76,7 +80,7 @@ func (p provisioner) provisionFolder(c *corev1.PersistentVolumeClaim, class *sto
 	selected := c.Annotations[volumeutil.SelectedNode]
 	o, exists := p.view.Get(fsm.Key{Resource: "nodes", Name: selected})
 	if !exists {
-		p.reselect(c)
+		p.reselect(c, "is gone")
 		return
 	}
 	node, ok := o.Value.(*corev1.Node)
@@ -85,34 +89,34 @@ func (p provisioner) provisionFolder(c *corev1.PersistentVolumeClaim, class *sto
 		p.plan.At(p.now.Add(nodePause))
 		return
 	}
-	pv := folderFor(c, class, node)
+	p.create(c, folderFor(c, class, node))
+}
+
+func (p provisioner) create(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) {
 	if volumeutil.Volume(p.view, pv.Name) != nil {
 		p.refuse(c, fmt.Sprintf("volume %q exists already and does not match the claim", pv.Name))
 		return
 	}
 	p.plan.Create(volumeutil.Volumes, pv)
 	p.plan.Report(volumeutil.Claims, c, corev1.EventTypeNormal, "ProvisioningSucceeded",
-		fmt.Sprintf("Successfully provisioned volume %s using %s", pv.Name, localvolume.Provisioner))
+		fmt.Sprintf("Successfully provisioned volume %s using %s", pv.Name, pv.Annotations[localvolume.ProvisionedBy]))
 }
 
-// reselect lets the scheduler choose again: the node that it chose is gone.
-func (p provisioner) reselect(c *corev1.PersistentVolumeClaim) {
+// reselect lets the scheduler choose again. The reason follows the words "node NAME".
+func (p provisioner) reselect(c *corev1.PersistentVolumeClaim, why string) {
 	next := c.DeepCopy()
 	delete(next.Annotations, volumeutil.SelectedNode)
 	p.plan.Update(volumeutil.Claims, next)
 	p.plan.Report(volumeutil.Claims, c, corev1.EventTypeWarning, "ProvisioningFailed",
-		fmt.Sprintf("node %q is gone; another one is selected", c.Annotations[volumeutil.SelectedNode]))
+		fmt.Sprintf("node %q %s; another one is selected", c.Annotations[volumeutil.SelectedNode], why))
 }
 
 // unservable says what the claim or its class asks for that a folder is not, or nothing.
 func unservable(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) string {
-	shared := slices.ContainsFunc(c.Spec.AccessModes, func(m corev1.PersistentVolumeAccessMode) bool {
-		return m != corev1.ReadWriteOnce && m != corev1.ReadWriteOncePod
-	})
 	switch {
 	case c.Annotations[volumeutil.SelectedNode] == "":
 		return fmt.Sprintf("class %q binds at once, before a node is known to make the folder on: make one with volumeBindingMode WaitForFirstConsumer", class.Name)
-	case shared:
+	case !volumeutil.SingleWriter(c):
 		return "a folder of one node cannot be shared by several: of the access modes only ReadWriteOnce and ReadWriteOncePod are possible"
 	case c.Spec.VolumeMode != nil && *c.Spec.VolumeMode == corev1.PersistentVolumeBlock:
 		return "a folder is no block device: volumeMode Block is not possible"
@@ -128,27 +132,28 @@ func unservable(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) 
 	return ""
 }
 
-// folderFor is the volume for the claim on the node. Its name follows from the claim's UID, so it is never made twice.
+// folderFor is the volume for the claim on the node.
 func folderFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, node *corev1.Node) *corev1.PersistentVolume {
-	id := "pvc-" + string(c.UID)
-	policy, mode := corev1.PersistentVolumeReclaimDelete, corev1.PersistentVolumeFilesystem
-	if class.ReclaimPolicy != nil {
-		policy = *class.ReclaimPolicy
-	}
+	pv := volumeFor(c, class, localvolume.Finalizer)
+	pv.Annotations[localvolume.NodeAnnotation] = node.Name
+	pv.Spec.Local = &corev1.LocalVolumeSource{Path: path.Join(node.Annotations[localvolume.PathAnnotation], pv.Name)}
+	pv.Spec.NodeAffinity = localvolume.Affinity(node.Name)
+	return pv
+}
+
+// volumeFor is the claim's volume without its source. Its name follows from the claim's UID, so it is never made twice.
+func volumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, finalizer string) *corev1.PersistentVolume {
 	return &corev1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: id, Finalizers: []string{localvolume.Finalizer}, Annotations: map[string]string{
-			localvolume.ProvisionedBy: localvolume.Provisioner, localvolume.NodeAnnotation: node.Name}},
+		ObjectMeta: metav1.ObjectMeta{Name: volumeutil.VolumeName(c), Finalizers: []string{finalizer},
+			Annotations: map[string]string{localvolume.ProvisionedBy: class.Provisioner}},
 		Spec: corev1.PersistentVolumeSpec{
 			Capacity:                      corev1.ResourceList{corev1.ResourceStorage: requestOf(c)},
 			AccessModes:                   slices.Clone(c.Spec.AccessModes),
-			PersistentVolumeReclaimPolicy: policy,
+			PersistentVolumeReclaimPolicy: ptr.Deref(class.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete),
 			StorageClassName:              class.Name,
-			VolumeMode:                    &mode,
+			VolumeMode:                    new(ptr.Deref(c.Spec.VolumeMode, corev1.PersistentVolumeFilesystem)),
 			VolumeAttributesClassName:     c.Spec.VolumeAttributesClassName,
 			ClaimRef:                      volumeutil.Reference(c),
-			PersistentVolumeSource: corev1.PersistentVolumeSource{
-				Local: &corev1.LocalVolumeSource{Path: path.Join(node.Annotations[localvolume.PathAnnotation], id)}},
-			NodeAffinity: localvolume.Affinity(node.Name),
 		},
 	}
 }
@@ -160,6 +165,10 @@ func requestOf(c *corev1.PersistentVolumeClaim) resource.Quantity {
 // resize lets a claim that asks for more have it. A folder has no size of its own; other volumes grow by who made them.
 // Admission has checked that the class allows it.
 func (p provisioner) resize(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
+	if record := volumeutil.RecordOf(p.view, pv); record != nil {
+		p.grow(pv, c, record)
+		return
+	}
 	want := requestOf(c)
 	if have := c.Status.Capacity[corev1.ResourceStorage]; want.Cmp(have) <= 0 || c.DeletionTimestamp != nil {
 		return
@@ -176,8 +185,13 @@ func (p provisioner) resize(pv *corev1.PersistentVolume, c *corev1.PersistentVol
 	default:
 		next := c.DeepCopy()
 		next.Status.Capacity = pv.Spec.Capacity.DeepCopy()
-		p.plan.UpdateStatus(volumeutil.Claims, next)
-		p.plan.Report(volumeutil.Claims, c, corev1.EventTypeNormal, "VolumeResizeSuccessful",
-			fmt.Sprintf("Resized volume %s to %s", pv.Name, want.String()))
+		p.finishResize(next, pv)
 	}
+}
+
+// finishResize writes the status of a claim that has its new capacity.
+func (p provisioner) finishResize(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) {
+	p.plan.UpdateStatus(volumeutil.Claims, c)
+	p.plan.Report(volumeutil.Claims, c, corev1.EventTypeNormal, "VolumeResizeSuccessful",
+		fmt.Sprintf("Resized volume %s to %s", pv.Name, c.Status.Capacity.Storage()))
 }

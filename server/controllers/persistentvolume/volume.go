@@ -15,6 +15,9 @@ import (
 
 // volume plans for a volume, by what has become of its claim.
 func (b *binder) volume(pv *corev1.PersistentVolume) {
+	if b.forgetRecord(pv) {
+		return
+	}
 	b.forgetNode(pv)
 	ref := pv.Spec.ClaimRef
 	if ref == nil || ref.UID == "" {
@@ -80,6 +83,8 @@ func (b *binder) release(pv *corev1.PersistentVolume) {
 // remove deletes a volume that was made here; its node does the rest. Other volumes are left to their provisioner or CSI driver.
 func (b *binder) remove(pv *corev1.PersistentVolume) {
 	switch by := pv.Annotations[localvolume.ProvisionedBy]; {
+	case volumeutil.IsDiskImage(pv):
+		b.removeImage(pv)
 	case by == localvolume.Provisioner:
 		if pv.DeletionTimestamp == nil {
 			b.plan.Delete(volumeutil.Volumes, pv)

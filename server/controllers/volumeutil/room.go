@@ -46,7 +46,7 @@ func reservedBy(spec *copies.Spec, node string) int64 {
 func (r *Room) offer(node string) *copies.Offer {
 	if r.offers[node] == nil {
 		var offer copies.Offer
-		if n := nodeNamed(r.view, node); n != nil {
+		if n := Node(r.view, node); n != nil {
 			offer = copies.OfferOf(n)
 		}
 		offer.Bytes -= Reserved(r.view, node)
@@ -55,7 +55,8 @@ func (r *Room) offer(node string) *copies.Offer {
 	return r.offers[node]
 }
 
-func nodeNamed(v fsm.View, name string) *corev1.Node {
+// Node returns the node, or nil.
+func Node(v fsm.View, name string) *corev1.Node {
 	return get[*corev1.Node](v, fsm.Key{Resource: "nodes", Name: name})
 }
 

@@ -32,7 +32,7 @@ func (r *Room) Standby(spec *copies.Spec, c *corev1.PersistentVolumeClaim) (name
 		}
 	}
 	beside, zone := r.copiesOf(pods), ""
-	if primary := nodeNamed(r.view, spec.Mirror.Primary); primary != nil {
+	if primary := Node(r.view, spec.Mirror.Primary); primary != nil {
 		zone = primary.Labels[corev1.LabelTopologyZone]
 	}
 	var best []int64

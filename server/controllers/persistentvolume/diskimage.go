@@ -1,0 +1,89 @@
+package persistentvolume
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+)
+
+// provisionImage takes the next step to a volume of Holt's driver: the record, and then the PersistentVolume.
+func (p provisioner) provisionImage(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
+	switch record := volumeutil.Record(p.view, volumeutil.VolumeName(c)); {
+	case record == nil:
+		if order, _ := p.order(volumeutil.NewRoom(p.view), c, class); order != nil {
+			p.plan.Next = append(p.plan.Next, reservation)
+		}
+	case record.DeletionTimestamp != nil: // its removal wakes the claim
+	case record.Spec.Source != "" && record.Spec.Capacity == 0: // users take Bound for the end of the copying
+		p.events.tellClaim(c, corev1.EventTypeNormal, "Provisioning", "Copying the data source "+record.Spec.Source)
+		p.tellProblems(c, record, "ProvisioningFailed")
+	default:
+		p.create(c, imageFor(c, class, record))
+	}
+}
+
+// order returns the claim's order and the node of its first copy. It returns nil if the claim must wait, and tells why.
+func (p provisioner) order(room *volumeutil.Room, c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*volumeutil.Order, string) {
+	selected := c.Annotations[volumeutil.SelectedNode]
+	order, err := volumeutil.OrderOf(p.view, c, class)
+	node := volumeutil.Node(p.view, selected)
+	switch {
+	case err != nil:
+	case selected == "":
+		node, err = order.Roomiest(room)
+	case node == nil:
+		p.reselect(c, "is gone")
+		return nil, ""
+	default:
+		if why := order.Refusal(room, node); why != "" {
+			p.reselect(c, why)
+			return nil, ""
+		}
+	}
+	if err != nil {
+		p.refuse(c, err.Error())
+		p.plan.At(p.now.Add(nodePause)) // no watch covers offers and data sources
+		return nil, ""
+	}
+	return order, node.Name
+}
+
+// foresee tells a claim that waits for its node why the scheduler will find no node.
+func (p provisioner) foresee(c *corev1.PersistentVolumeClaim) {
+	class := volumeutil.Class(p.view, volumeutil.ClassName(c))
+	if class.Provisioner != copies.Driver || c.DeletionTimestamp != nil {
+		return
+	}
+	if volumeutil.Record(p.view, volumeutil.VolumeName(c)) != nil { // it has lost its selected node
+		p.provisionImage(c, class)
+	} else if volumeutil.Best(c, volumeutil.All(p.view), false) == nil {
+		p.order(volumeutil.NewRoom(p.view), c, class)
+	}
+}
+
+// tellProblems passes on what the agents of the copies report.
+func (p provisioner) tellProblems(c *corev1.PersistentVolumeClaim, record *copies.VolumeCopies, reason string) {
+	for _, one := range record.Spec.Copies {
+		if one.Problem != "" {
+			p.events.tellClaim(c, corev1.EventTypeWarning, reason, fmt.Sprintf("node %s: %s", one.Node, one.Problem))
+		}
+	}
+}
+
+func imageFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, record *copies.VolumeCopies) *corev1.PersistentVolume {
+	pv := volumeFor(c, class, copies.Finalizer)
+	pv.Spec.Capacity = storage(record.Spec.Request)
+	pv.Spec.MountOptions = slices.Clone(class.MountOptions)
+	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: record.Name, FSType: record.Spec.FSType}
+	return pv
+}
+
+func storage(bytes int64) corev1.ResourceList {
+	return corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(bytes, resource.BinarySI)}
+}

@@ -1,0 +1,81 @@
+package persistentvolume
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+)
+
+// grown returns the record with the request of its claim. It returns nil if the record must stay as it is, and tells why.
+func (p provisioner) grown(room *volumeutil.Room, c *corev1.PersistentVolumeClaim, record *copies.VolumeCopies) *copies.VolumeCopies {
+	want := volumeutil.ImageSize(c, record.Spec.FSType)
+	if want <= record.Spec.Request || c.DeletionTimestamp != nil || record.DeletionTimestamp != nil || record.Spec.Arriving() != nil {
+		return nil
+	}
+	for _, one := range record.Spec.Copies {
+		if one.State != copies.Retired && room.Free(one.Node) < want-max(record.Spec.Request, one.Size) {
+			p.events.tellClaim(c, corev1.EventTypeWarning, "VolumeResizeFailed", fmt.Sprintf("node %s has no room for the volume to grow to %s; "+
+				"request less, delete other volumes there, or move the volume with holt volume move", one.Node, new(requestOf(c))))
+			p.plan.At(p.now.Add(nodePause))
+			return nil
+		}
+	}
+	next := record.DeepCopy()
+	next.Spec.Request = want
+	return next
+}
+
+// grow takes the next step of an expansion. As with a CSI driver, the volume's capacity follows the disk images, and the
+// claim's capacity follows the file system.
+func (p provisioner) grow(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim, record *copies.VolumeCopies) {
+	if p.grown(volumeutil.NewRoom(p.view), c, record) != nil {
+		p.plan.Next = append(p.plan.Next, reservation)
+		return
+	}
+	spec, size := &record.Spec, storage(record.Spec.Request)
+	if c.Status.Capacity.Storage().Value() >= spec.Request {
+		return
+	}
+	next := c.DeepCopy()
+	next.Status.AllocatedResources = size
+	switch small := func(one copies.Copy) bool { return one.State == copies.Current && one.Size < spec.Request }; {
+	case spec.Capacity < spec.Request && slices.ContainsFunc(spec.Copies, small):
+		p.showResize(next, corev1.PersistentVolumeClaimControllerResizeInProgress, corev1.PersistentVolumeClaimResizing, "")
+	case pv.Spec.Capacity.Storage().Value() < spec.Request:
+		larger := pv.DeepCopy()
+		larger.Spec.Capacity = size
+		p.plan.Update(volumeutil.Volumes, larger)
+		return
+	case spec.Capacity < spec.Request:
+		p.showResize(next, corev1.PersistentVolumeClaimNodeResizePending, corev1.PersistentVolumeClaimFileSystemResizePending,
+			"Waiting for the node to grow the file system.")
+	default:
+		next.Status.Capacity, next.Status.AllocatedResourceStatuses = size, nil
+		next.Status.Conditions = slices.DeleteFunc(next.Status.Conditions, aboutResize)
+		p.finishResize(next, pv)
+		return
+	}
+	p.tellProblems(c, record, "VolumeResizeFailed")
+	if !equality.Semantic.DeepEqual(next.Status, c.Status) {
+		p.plan.UpdateStatus(volumeutil.Claims, next)
+	}
+}
+
+// showResize makes the condition the claim's only one about its expansion.
+func (p provisioner) showResize(c *corev1.PersistentVolumeClaim, status corev1.ClaimResourceStatus, kind corev1.PersistentVolumeClaimConditionType, message string) {
+	c.Status.AllocatedResourceStatuses = map[corev1.ResourceName]corev1.ClaimResourceStatus{corev1.ResourceStorage: status}
+	if !slices.ContainsFunc(c.Status.Conditions, func(have corev1.PersistentVolumeClaimCondition) bool { return have.Type == kind }) {
+		c.Status.Conditions = append(slices.DeleteFunc(c.Status.Conditions, aboutResize), corev1.PersistentVolumeClaimCondition{
+			Type: kind, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(p.now), Message: message})
+	}
+}
+
+func aboutResize(c corev1.PersistentVolumeClaimCondition) bool {
+	return c.Type == corev1.PersistentVolumeClaimResizing || c.Type == corev1.PersistentVolumeClaimFileSystemResizePending
+}

@@ -1,0 +1,99 @@
+package persistentvolume
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+)
+
+// pendingClaim of a record has the namespace and the name of its claim, until the PersistentVolume exists. No pod has used
+// such a record, so it is deleted with its claim. Any other record without a PersistentVolume was retained, and stays.
+const pendingClaim = "volumes.holt.dev/pending-claim"
+
+func pendingClaimKey(record *copies.VolumeCopies) (key fsm.Key, pending bool) {
+	namespace, name, pending := strings.Cut(record.Annotations[pendingClaim], "/")
+	return fsm.Key{Resource: volumeutil.Claims, Namespace: namespace, Name: name}, pending
+}
+
+// ofRecord returns the record and its source, each with its volume and its claim.
+func ofRecord(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+	record := o.Value.(*copies.VolumeCopies)
+	if claim, pending := pendingClaimKey(record); pending {
+		keys = append(keys, claim)
+	}
+	for _, name := range []string{record.Name, record.Spec.Source} {
+		if name != "" {
+			keys = append(keys, recordKey(name), fsm.Key{Resource: volumeutil.Volumes, Name: name})
+		}
+	}
+	if pv := volumeutil.Volume(v, record.Name); pv != nil && pv.Spec.ClaimRef != nil {
+		keys = append(keys, fsm.Key{Resource: volumeutil.Claims, Namespace: pv.Spec.ClaimRef.Namespace, Name: pv.Spec.ClaimRef.Name})
+	}
+	return keys
+}
+
+func recordKey(name string) fsm.Key { return fsm.Key{Resource: copies.Store, Name: name} }
+
+// record plans for the record of a volume or of a volume snapshot.
+func (b *binder) record(record *copies.VolumeCopies) {
+	hasNode := func(c copies.Copy) bool { return volumeutil.Node(b.view, c.Node) != nil }
+	claim, pending := pendingClaimKey(record)
+	switch {
+	case record.DeletionTimestamp != nil:
+		if !slices.ContainsFunc(record.Spec.Copies, hasNode) {
+			b.dropFinalizer(copies.Store, record)
+		}
+	case !pending:
+	case volumeutil.Volume(b.view, record.Name) != nil:
+		next := record.DeepCopy()
+		delete(next.Annotations, pendingClaim)
+		b.plan.Update(copies.Store, next)
+	default:
+		c := volumeutil.Claim(b.view, claim.Namespace, claim.Name)
+		if c == nil || volumeutil.VolumeName(c) != record.Name || !slices.ContainsFunc(record.Spec.Copies, hasNode) {
+			b.plan.Delete(copies.Store, record)
+		}
+	}
+}
+
+// removeImage deletes the record of a released volume, and then the volume. A record stays while another is copied from it.
+func (b *binder) removeImage(pv *corev1.PersistentVolume) {
+	switch record := volumeutil.RecordOf(b.view, pv); {
+	case record != nil && record.DeletionTimestamp == nil:
+		if !volumeutil.IsSource(b.view, record.Name) {
+			b.plan.Delete(copies.Store, record)
+		}
+	case pv.DeletionTimestamp == nil:
+		b.plan.Delete(volumeutil.Volumes, pv)
+	}
+}
+
+// forgetRecord lets a deleted volume go once its record is gone, or is to stay. It reports whether it changes the volume.
+func (b *binder) forgetRecord(pv *corev1.PersistentVolume) bool {
+	if pv.DeletionTimestamp == nil || !volumeutil.IsDiskImage(pv) {
+		return false
+	}
+	if record := volumeutil.RecordOf(b.view, pv); record != nil {
+		reclaims := pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete && pv.Spec.ClaimRef != nil && pv.Spec.ClaimRef.UID != ""
+		if reclaims || volumeutil.Has(record, pendingClaim) {
+			return false
+		}
+	}
+	return b.dropFinalizer(volumeutil.Volumes, pv)
+}
+
+// dropFinalizer removes copies.Finalizer, and reports whether the object had it.
+func (b *binder) dropFinalizer(resource string, obj fsm.Value) bool {
+	i := slices.Index(obj.GetFinalizers(), copies.Finalizer)
+	if i >= 0 {
+		next := obj.DeepCopyObject().(fsm.Value)
+		next.SetFinalizers(slices.Delete(next.GetFinalizers(), i, i+1))
+		b.plan.Update(resource, next)
+	}
+	return i >= 0
+}

@@ -1,0 +1,109 @@
+package persistentvolume
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// reservation is the key of the only plan that creates records and raises their requests. The plans of all keys read the same
+// view, so plans for single claims would give the same bytes or the same port away twice.
+var reservation = fsm.Key{Resource: copies.Store}
+
+// reserve serves the claims that wait for room: the growing volumes, and then the new claims by age.
+func (p provisioner) reserve() {
+	room, ports := volumeutil.NewRoom(p.view), mirrorPorts{used: map[int32]bool{}, next: kinds.FirstMirrorPort}
+	for o := range p.view.List(copies.Store, "") {
+		record := o.Value.(*copies.VolumeCopies)
+		if m := record.Spec.Mirror; m != nil {
+			ports.used[m.Port] = true
+		}
+		if c := boundClaim(p.view, record.Name); c != nil {
+			if grown := p.grown(room, c, record); grown != nil {
+				room.Take(record.Name, &grown.Spec)
+				p.plan.Update(copies.Store, grown)
+			}
+		}
+	}
+	waiting := p.waiting()
+	for _, c := range waiting {
+		p.createRecord(room, &ports, c)
+	}
+	p.plan.Refused = func(v fsm.View, err error) (after controllers.Plan) { // such as while a server is too old for the kind
+		for _, c := range waiting {
+			if volumeutil.Record(v, volumeutil.VolumeName(c)) == nil {
+				recorder{&after, v}.tellClaim(c, corev1.EventTypeWarning, "ProvisioningFailed", err.Error())
+			}
+		}
+		return after
+	}
+}
+
+// waiting returns the claims that are ready for a record, the oldest first.
+func (p provisioner) waiting() (claims []*corev1.PersistentVolumeClaim) {
+	for o := range p.view.ByIndex(volumeutil.Claims, kinds.ByVolume, "") {
+		c := o.Value.(*corev1.PersistentVolumeClaim)
+		class, delayed := volumeutil.Class(p.view, volumeutil.ClassName(c)), volumeutil.Delayed(p.view, c)
+		switch {
+		case class == nil || class.Provisioner != copies.Driver || c.DeletionTimestamp != nil || volumeutil.Has(c, volumeutil.BindCompleted):
+		case delayed && c.Annotations[volumeutil.SelectedNode] == "":
+		case volumeutil.Record(p.view, volumeutil.VolumeName(c)) == nil && volumeutil.Best(c, volumeutil.All(p.view), delayed) == nil:
+			claims = append(claims, c)
+		}
+	}
+	slices.SortStableFunc(claims, func(a, b *corev1.PersistentVolumeClaim) int {
+		return a.CreationTimestamp.Compare(b.CreationTimestamp.Time)
+	})
+	return claims
+}
+
+func (p provisioner) createRecord(room *volumeutil.Room, ports *mirrorPorts, c *corev1.PersistentVolumeClaim) {
+	order, node := p.order(room, c, volumeutil.Class(p.view, volumeutil.ClassName(c)))
+	if order == nil {
+		return
+	}
+	spec := order.Place(room, node)
+	if spec.Mirror != nil {
+		if spec.Mirror.Port = ports.take(); spec.Mirror.Port > kinds.LastMirrorPort {
+			p.refuse(c, fmt.Sprintf("all ports from %d to %d belong to replicated volumes; delete such a volume", kinds.FirstMirrorPort, kinds.LastMirrorPort))
+			p.plan.At(p.now.Add(nodePause))
+			return
+		}
+	}
+	p.plan.Create(copies.Store, &copies.VolumeCopies{Spec: *spec, ObjectMeta: metav1.ObjectMeta{Name: volumeutil.VolumeName(c),
+		Annotations: map[string]string{pendingClaim: c.Namespace + "/" + c.Name}}})
+}
+
+// mirrorPorts hands out the free ports of replicated volumes in ascending order.
+type mirrorPorts struct {
+	used map[int32]bool
+	next int32
+}
+
+func (m *mirrorPorts) take() int32 {
+	for m.used[m.next] {
+		m.next++
+	}
+	m.used[m.next] = true
+	return m.next
+}
+
+// boundClaim returns the claim that is bound to the named volume of Holt's driver, or nil.
+func boundClaim(v fsm.View, name string) *corev1.PersistentVolumeClaim {
+	pv := volumeutil.Volume(v, name)
+	if pv == nil || pv.Spec.ClaimRef == nil || volumeutil.RecordOf(v, pv) == nil {
+		return nil
+	}
+	if c := volumeutil.Claim(v, pv.Spec.ClaimRef.Namespace, pv.Spec.ClaimRef.Name); c != nil && c.UID == pv.Spec.ClaimRef.UID && c.Spec.VolumeName == name {
+		return c
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+package volumeutil
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+)
+
+const (
+	mib = 1 << 20
+	// maxRequest is more than any node offers, and keeps sums from overflowing.
+	maxRequest = 1 << 52
+)
+
+// Order is the volume that a claim asks of Holt's driver.
+type Order struct {
+	Claim *corev1.PersistentVolumeClaim
+	Class *storagev1.StorageClass
+	// spec has no copies yet.
+	spec copies.Spec
+	// source is nil if the volume begins empty.
+	source *Source
+}
+
+// OrderOf returns what a claim asks of a class of Holt's driver. The error is for people.
+func OrderOf(v fsm.View, c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (o *Order, err error) {
+	switch {
+	case !SingleWriter(c):
+		return nil, errors.New("a disk image is open on one node at a time: of the access modes only ReadWriteOnce and ReadWriteOncePod are possible")
+	case c.Spec.Selector != nil:
+		return nil, errors.New("claim Selector is not supported")
+	case ptr.Deref(c.Spec.VolumeAttributesClassName, "") != "":
+		return nil, errors.New("a disk image has no attributes: create the claim without volumeAttributesClassName")
+	}
+	o = &Order{Claim: c, Class: class, spec: copies.Spec{FSType: "ext4"}}
+	for _, key := range slices.Sorted(maps.Keys(class.Parameters)) {
+		if err := o.set(key, class.Parameters[key]); err != nil {
+			return nil, fmt.Errorf("class %q: %w", class.Name, err)
+		}
+	}
+	if ptr.Deref(c.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock {
+		o.spec.FSType = ""
+	}
+	o.spec.Request = ImageSize(c, o.spec.FSType)
+	if o.source, err = SourceOf(v, c); o.source != nil {
+		err = o.source.Fill(&o.spec)
+	}
+	return o, err
+}
+
+// SingleWriter reports whether the claim's access modes need only one node.
+func SingleWriter(c *corev1.PersistentVolumeClaim) bool {
+	return !slices.Contains(c.Spec.AccessModes, corev1.ReadWriteMany) && !slices.Contains(c.Spec.AccessModes, corev1.ReadOnlyMany)
+}
+
+// set applies one parameter of the class.
+func (o *Order) set(key, value string) error {
+	var allowed []string
+	switch key {
+	case "copies":
+		if allowed = []string{"1", "2"}; value == "2" {
+			o.spec.Mirror = &copies.Mirror{}
+		}
+	case "fsType", "csi.storage.k8s.io/fstype":
+		allowed, o.spec.FSType = []string{"ext4", "xfs"}, value
+	case "mayPause": // AsSource reads it
+		allowed = []string{"true", "false"}
+	default:
+		return fmt.Errorf("the parameter %q is unknown; %s has copies, fsType and mayPause", key, copies.Driver)
+	}
+	if !slices.Contains(allowed, value) {
+		return fmt.Errorf("the parameter %s is %q, and must be %q or %q", key, value, allowed[0], allowed[1])
+	}
+	return nil
+}
+
+// ImageSize returns the claim's request in whole MiB, and at least the size that the file system needs.
+func ImageSize(c *corev1.PersistentVolumeClaim, fsType string) int64 {
+	request, least := c.Spec.Resources.Requests.Storage(), int64(16*mib)
+	if request.Cmp(*resource.NewQuantity(maxRequest, resource.BinarySI)) > 0 {
+		return maxRequest
+	}
+	if fsType == "xfs" {
+		least = 300 * mib
+	}
+	return max(least, (request.Value()+mib-1)/mib*mib)
+}
+
+// Request returns the bytes of each copy.
+func (o *Order) Request() int64 { return o.spec.Request }
+
+// Refusal says why the node cannot get the volume's first copy, or nothing. The text follows the words "node NAME".
+func (o *Order) Refusal(r *Room, node *corev1.Node) string {
+	switch {
+	case o.source != nil && o.source.Node != node.Name:
+		return "cannot read the data source, which is on node " + o.source.Node
+	case !Allows(o.Class, node):
+		return "cannot match the allowedTopologies of class " + o.Class.Name
+	}
+	if why := r.Refusal(node.Name, &o.spec); why != "" || o.spec.Mirror == nil {
+		return why
+	}
+	for other := range r.candidates(&o.spec, o.Class) {
+		if other.Name != node.Name {
+			return ""
+		}
+	}
+	return "cannot replicate the volume: it needs a second node that is Ready, is not cordoned, and has DRBD and room"
+}
+
+// Place takes the room for the volume with its first copy on a node that Refusal has accepted. It returns the new record's
+// Spec, which lacks the port.
+func (o *Order) Place(r *Room, node string) *copies.Spec {
+	spec := o.spec.Clone()
+	spec.Copies = []copies.Copy{{Node: node, ID: 1, State: copies.Current}}
+	if spec.Mirror != nil {
+		spec.Mirror.Primary = node
+		if standby := r.Standby(&spec, o.Claim); standby != "" {
+			spec.Copies = append(spec.Copies, copies.Copy{Node: standby, ID: 2, State: copies.Stale})
+		}
+	}
+	r.Take(VolumeName(o.Claim), &spec)
+	return &spec
+}
+
+// Roomiest returns the available node with the most room that can get the first copy. Otherwise the error has the nodes' reasons.
+func (o *Order) Roomiest(r *Room) (best *corev1.Node, err error) {
+	refusing := map[string]string{} // the first node of each reason
+	for stored := range r.view.List("nodes", "") {
+		node := stored.Value.(*corev1.Node)
+		why := o.Refusal(r, node)
+		if why == "" && !Available(node) {
+			why = "is not Ready, or is cordoned"
+		}
+		if why != "" {
+			refusing[why] = cmp.Or(refusing[why], node.Name)
+		} else if best == nil || r.Free(node.Name) > r.Free(best.Name) {
+			best = node
+		}
+	}
+	if best != nil {
+		return best, nil
+	}
+	text := "no node can take the volume"
+	for _, why := range slices.Sorted(maps.Keys(refusing))[:min(len(refusing), maxReasons)] {
+		text += fmt.Sprintf(". Node %s %s", refusing[why], why)
+	}
+	return nil, errors.New(text)
+}
+
+// maxReasons bounds the length of an Event.
+const maxReasons = 4
