@@ -146,6 +146,7 @@ func (c *Cluster) Settle(kubelet *Kubelet, loops ...*Loop) {
 			if changes := l.Step(); len(changes) > 0 {
 				busy, last = true, changes
 			}
+			busy = busy || len(l.dirty) > 0 // a plan has named the next keys
 		}
 		if kubelet != nil {
 			kubelet.Work()
