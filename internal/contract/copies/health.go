@@ -32,7 +32,16 @@ type Verdict struct {
 	Promote string
 }
 
-const followProblem = "do what the node reports, or read the log of its agent"
+const (
+	followProblem = "do what the node reports, or read the log of its agent"
+	checkPorts    = "let the nodes reach each other's TCP ports 17000 to 19999"
+	restoreBackup = "restore a backup into a new claim"
+)
+
+// Usable reports whether a pod on the node could open the volume now.
+func (s *Spec) Usable(node string, ready func(node string) bool) bool {
+	return s.Serves(node) && !s.On(node).Waiting && ready(node)
+}
 
 // Health judges the volume. ready reports whether a node exists and is Ready.
 func (s *Spec) Health(ready func(node string) bool) Verdict {
@@ -72,6 +81,9 @@ func (c Copy) describe(ready bool) string {
 	if c.Failed {
 		facts = append(facts, "has failed")
 	}
+	if c.Waiting {
+		facts = append(facts, "waits for its peer")
+	}
 	if c.MoveTo != "" {
 		facts = append(facts, "moves to node "+c.MoveTo)
 	}
@@ -88,8 +100,6 @@ func (c Copy) describe(ready bool) string {
 	}
 	return ""
 }
-
-const restoreBackup = "restore a backup into a new claim"
 
 func (s *Spec) judgeSingle(ready func(string) bool) Verdict {
 	switch own := s.find(func(c Copy) bool { return c.State == Current }); {
@@ -113,14 +123,12 @@ func (s *Spec) judgeMirror(ready func(string) bool) Verdict {
 		return Verdict{Health: Unavailable, Next: restoreBackup}
 	}
 	works := func(c Copy) bool { return ready(c.Node) && !c.Failed }
-	usable := func(c Copy) bool { return works(c) && c.State == Current }
+	usable := func(c Copy) bool { return s.Usable(c.Node, ready) }
 	best, other := pair[0], pair[1]
-	if !usable(best) && usable(other) || !works(best) && works(other) {
+	if !usable(best) && works(other) && (usable(other) || !works(best) || other.State == Current) {
 		best, other = other, best
 	}
 	switch {
-	case s.Mirror.Restored && works(other) && best.Problem+other.Problem == "":
-		return Verdict{Health: Unavailable, Next: "wait until the copies have connected"}
 	case s.Mirror.Restored, !usable(best):
 		return s.awaiting(best, other, ready)
 	case s.Capacity == 0 && best.Problem != "":
@@ -129,9 +137,6 @@ func (s *Spec) judgeMirror(ready func(string) bool) Verdict {
 		return Verdict{Health: Healthy, Next: "wait; if the move does not begin, read the claim's Events"}
 	case usable(other):
 		return Verdict{Health: Healthy}
-	case other.State == Current && !ready(other.Node) && best.Problem != "":
-		// A copy that can go on alone declares its absent peer Stale. This copy cannot, as after a reboot of both nodes.
-		return s.awaiting(best, other, ready)
 	}
 	return Verdict{Health: Degraded, Next: other.repair(ready(other.Node))}
 }
@@ -146,14 +151,14 @@ func (c Copy) repair(ready bool) string {
 	case c.Problem != "":
 		return followProblem
 	}
-	return "wait for the resync; if it does not begin, check that the nodes reach each other's TCP ports 17000 to 19999"
+	return "wait for the resync; if it does not begin, " + checkPorts
 }
 
 // awaiting judges a replicated volume whose best copy cannot be used without the other copy.
 func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
 	var steps []string
 	for _, c := range []Copy{best, other} {
-		switch needed := c.State == Current || s.Mirror.Restored; {
+		switch needed := c.State == Current || s.Mirror.Restored || best.Waiting; {
 		case needed && !ready(c.Node):
 			steps = append(steps, "start node "+c.Node)
 		case needed && c.Failed:
@@ -161,7 +166,7 @@ func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
 		}
 	}
 	if steps == nil {
-		steps = []string{followProblem}
+		steps = []string{"wait until the copies have met, and " + checkPorts}
 	}
 	v := Verdict{Health: Unavailable, Next: strings.Join(steps, ", and ") + "; if that is impossible, "}
 	if !ready(best.Node) || best.Failed || best.Size == 0 {
