@@ -49,6 +49,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/signing"
 	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/controllers/ttlafterfinished"
+	"github.com/holt-project/holt/server/controllers/volumemirror"
 	"github.com/holt-project/holt/server/controllers/volumeprotection"
 	"github.com/holt-project/holt/server/controllers/volumesnapshot"
 	"github.com/holt-project/holt/server/kinds"
@@ -75,6 +76,7 @@ func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Dete
 		fencing.Controller(),
 		nodelifecycle.New(ctx, detector, confirm, cfg.UnreachableSeconds),
 		attachdetach.New(),
+		volumemirror.New(),
 	}
 }
 

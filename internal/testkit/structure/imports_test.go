@@ -264,6 +264,7 @@ var controllerSiblings = map[string][]string{
 	"server/controllers/cronjob":                 {"server/controllers/jobutil"},
 	"server/controllers/job":                     {"server/controllers/jobutil", "server/controllers/podutil"},
 	"server/controllers/nodelifecycle":           {"server/controllers/podutil", "server/controllers/volumeutil"},
+	"server/controllers/volumemirror":            {"server/controllers/podutil", "server/controllers/volumeutil"},
 	"server/controllers/attachdetach":            {"server/controllers/podutil", "server/controllers/volumeutil"},
 	"server/controllers/resourceclaim":           {"server/controllers/podutil", "server/controllers/volumeutil"},
 	"server/controllers/devicetainteviction":     {"server/controllers/podutil"},

@@ -1,0 +1,60 @@
+package volumeutil
+
+import (
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/podrules"
+)
+
+// Node returns the node, or nil.
+func Node(v fsm.View, name string) *corev1.Node {
+	return get[*corev1.Node](v, fsm.Key{Resource: "nodes", Name: name})
+}
+
+// NodesReady returns the argument of copies.Spec.Health.
+func NodesReady(v fsm.View) func(string) bool {
+	return func(name string) bool {
+		node := Node(v, name)
+		return node != nil && podrules.NodeReady(node)
+	}
+}
+
+// Replicated returns the records of a pod's replicated volumes.
+func Replicated(v fsm.View, pod *corev1.Pod) (records []*copies.VolumeCopies) {
+	for _, name := range podrules.VolumeClaims(pod) {
+		if c := Claim(v, pod.Namespace, name); c != nil {
+			if r := Record(v, c.Spec.VolumeName); r != nil && r.Spec.Mirror != nil {
+				records = append(records, r)
+			}
+		}
+	}
+	return records
+}
+
+// CanLeave returns an error for people, unless a replacement of the pod could use the pod's replicated volumes on another node.
+// It ignores a volume that the pod's own node cannot use either. It does not consider room for the pod.
+func CanLeave(v fsm.View, pod *corev1.Pod) error {
+	own, ready, target := pod.Spec.NodeName, NodesReady(v), ""
+	for _, r := range Replicated(v, pod) {
+		peer := r.Spec.PeerOf(own)
+		if peer == nil || !r.Spec.Serves(own) && !r.Spec.Usable(peer.Node, ready) || r.Spec.Mirror.Restored {
+			continue
+		}
+		switch health := r.Spec.Health(ready); {
+		case !r.Spec.Usable(peer.Node, ready):
+			return fmt.Errorf("its volume %s is %s: %s", r.Name, health.Health, health.Reason)
+		case peer.MoveTo != "" && r.Spec.Serves(own):
+			return fmt.Errorf("the other copy of its volume %s is moving to node %s", r.Name, peer.MoveTo)
+		case target != "" && target != peer.Node:
+			return fmt.Errorf("its volumes have their other copies on different nodes, %s and %s; see holt volume move", target, peer.Node)
+		case !Available(Node(v, peer.Node)) || !admits(Node(v, peer.Node), pod):
+			return fmt.Errorf("node %s has the other copy of its volume %s, but is cordoned, tainted or not selected by the pod", peer.Node, r.Name)
+		}
+		target = peer.Node
+	}
+	return nil
+}
