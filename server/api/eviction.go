@@ -14,8 +14,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/pdb"
 	"github.com/holt-project/holt/server/storage"
@@ -93,11 +95,26 @@ func (e *eviction) plan(ctx context.Context, old *fsm.Object) (change, error) {
 		return change{}, err
 	}
 	if pdb.Guarded(pod) && (e.paid == nil || e.paid.UID != pod.UID) {
+		if err := keepVolumesAvailable(e.store.View(), pod); err != nil {
+			return change{}, err
+		}
 		if err := e.pay(ctx, pod); err != nil {
 			return change{}, err
 		}
 	}
 	return change{object: d.Object, remove: d.Remove, operation: admission.Delete}, nil
+}
+
+// keepVolumesAvailable refuses to evict a pod from a cordoned node, if the pod could use its replicated volumes nowhere else.
+// kubectl drain tries again after 429, so it waits for a resync.
+func keepVolumesAvailable(v fsm.View, pod *corev1.Pod) error {
+	if node := volumeutil.Node(v, pod.Spec.NodeName); node == nil || !node.Spec.Unschedulable || !podrules.NodeReady(node) {
+		return nil
+	}
+	if err := volumeutil.CanLeave(v, pod); err != nil {
+		return apierrors.NewTooManyRequests("Cannot evict pod: "+err.Error()+". Wait, or delete the pod if it may stop.", 0)
+	}
+	return nil
 }
 
 // pay spends the pod's budget. It returns nil as well if the pod has none or is free.

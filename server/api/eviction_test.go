@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/api"
 )
 
@@ -202,4 +203,41 @@ func TestEvictionPaysOnce(t *testing.T) {
 	if a := c.evict("a", ""); a.code != 201 || proposals < 3 || c.budget("b").Status.DisruptionsAllowed != 0 {
 		t.Errorf("%d %s after %d proposals, budget %+v", a.code, a.body, proposals, c.budget("b").Status)
 	}
+}
+
+func TestADrainWaitsForAnotherCurrentCopy(t *testing.T) {
+	c := newCluster(t)
+	const records, pods = "/apis/volumes.holt.dev/v1/volumecopies", "/api/v1/namespaces/default/pods"
+	for _, node := range []string{"n1", "n2"} {
+		c.must("POST", "/api/v1/nodes", `{"metadata":{"name":"`+node+`"},"status":{"conditions":[{"type":"Ready","status":"True"}]}}`, 201)
+	}
+	var record copies.VolumeCopies
+	c.must("POST", records, `{"metadata":{"name":"v"},"spec":{"request":1048576,"mirror":{"primary":"n1","port":17000},
+		"copies":[{"node":"n1","id":1,"state":"Current"},{"node":"n2","id":2,"state":"Joining"}]}}`, 201).decode(t, &record)
+	c.must("POST", "/api/v1/namespaces/default/persistentvolumeclaims",
+		`{"metadata":{"name":"data"},"spec":{"volumeName":"v","accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Mi"}}}}`, 201)
+	p := c.pod(c.must("POST", pods, `{"metadata":{"name":"db"},"spec":{"nodeName":"n1","containers":[{"name":"c","image":"i"}],
+		"volumes":[{"name":"v","persistentVolumeClaim":{"claimName":"data"}}]}}`, 201))
+	p.Status.Phase = corev1.PodRunning
+	c.must("PUT", pods+"/db/status", marshal(t, p), 200)
+	cordon := func(name string, on bool) {
+		var node corev1.Node
+		c.must("GET", "/api/v1/nodes/"+name, "", 200).decode(t, &node)
+		node.Spec.Unschedulable = on
+		c.must("PUT", "/api/v1/nodes/"+name, marshal(t, node), 200)
+	}
+	want := func(code int, text string) {
+		t.Helper()
+		if a := c.evict("db", `"dryRun":["All"]`); a.code != code || !strings.Contains(string(a.body), text) {
+			t.Fatalf("got %d %s, want %d with %q", a.code, a.body, code, text)
+		}
+	}
+	want(201, "") // the replacement may use the same node
+	cordon("n1", true)
+	want(429, "is Degraded: the copy on node n2 is Joining")
+	record.Spec.ConfirmPeer("n1")
+	c.must("PUT", records+"/v", marshal(t, record), 200)
+	want(201, "")
+	cordon("n2", true)
+	want(429, "cordoned")
 }
