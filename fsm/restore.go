@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strconv"
@@ -195,6 +196,13 @@ func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced
 		}
 		t.revision++
 		done.Objects++
+		if raw, err := s.schema.fromBackup(o.Key, o.Raw); err != nil {
+			return nil, nil, err
+		} else if !bytes.Equal(raw, o.Raw) {
+			if o, err = t.object(o.Key, raw, 0); err != nil {
+				return nil, nil, err
+			}
+		}
 		// No reader has seen the object yet, so it may be changed.
 		o.Revision = t.revision
 		o.Value.SetResourceVersion(strconv.FormatUint(t.revision, 10))
@@ -206,6 +214,19 @@ func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced
 	done.After = t.revision
 	next, _ := t.commit()
 	return next, done, nil
+}
+
+// fromBackup returns the bytes that an object of a backup gets.
+func (s *Schema) fromBackup(k Key, raw []byte) ([]byte, error) {
+	rewrite := s.resources[k.Resource].FromBackup
+	if rewrite == nil {
+		return raw, nil
+	}
+	raw, err := rewrite(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %v", ErrUndecodable, k, err)
+	}
+	return raw, nil
 }
 
 // Staged returns the ID of the restore whose snapshot is staged, or "".

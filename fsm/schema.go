@@ -13,6 +13,9 @@ type Resource struct {
 	Decode func(raw []byte) (Value, error)
 	// Indexes are kept for this resource alone, by name.
 	Indexes map[string]IndexFunc
+	// FromBackup, unless nil, rewrites the bytes of an object that comes from a backup, before any reader sees the object.
+	// It must be a pure function, and the same in all builds that know the resource.
+	FromBackup func(raw []byte) ([]byte, error)
 }
 
 // Schema tells the store how to decode and index each resource. It is read-only once a Store uses it.

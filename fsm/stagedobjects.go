@@ -104,6 +104,9 @@ func withObjects(s *Store, now *state, c Stage) (*staging, error) {
 	for _, rec := range records {
 		t.revision++
 		rec.Revision = t.revision
+		if rec.Raw, err = s.schema.fromBackup(Key{rec.Resource, rec.Namespace, rec.Name}, rec.Raw); err != nil {
+			return now.staged, err
+		}
 		if err := t.loadRecord(rec); err != nil {
 			return now.staged, err
 		}

@@ -77,6 +77,8 @@ type Kind struct {
 	Fields func(obj fsm.Value) fields.Set
 	// Indexes that the store keeps for this kind.
 	Indexes map[string]fsm.IndexFunc
+	// FromBackup, unless nil, is that of fsm.Resource.
+	FromBackup func(raw []byte) ([]byte, error)
 
 	// Columns and Row make the table that kubectl prints: all of it, the age too, but for the name, which the API
 	// puts first unless there is a column "Name" already. Without them it shows name and age.

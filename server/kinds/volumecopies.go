@@ -43,6 +43,7 @@ func volumeCopies() *Kind {
 		New:                     func() fsm.Value { return &copies.VolumeCopies{} },
 		NewList:                 func() runtime.Object { return &copies.List{} },
 		Prepare:                 drawMirrorSecret,
+		FromBackup:              markRestored,
 		Validate:                validateVolumeCopies,
 		ValidateUpdate:          validateVolumeCopiesUpdate,
 		Indexes:                 map[string]fsm.IndexFunc{ByCopy: nodesOfCopies, BySource: pendingSource},
@@ -62,6 +63,16 @@ func drawMirrorSecret(obj, _ fsm.Value) {
 		rand.Read(secret)
 		m.Secret = hex.EncodeToString(secret)
 	}
+}
+
+// markRestored keeps the agents from trusting the states in a backup, which may be older than the copies.
+func markRestored(raw []byte) ([]byte, error) {
+	var record copies.VolumeCopies
+	if err := record.Unmarshal(raw); err != nil || record.Spec.Mirror == nil {
+		return raw, err
+	}
+	record.Spec.Mirror.Restored, record.Spec.Mirror.LossAccepted = true, false
+	return record.Marshal()
 }
 
 func nodesOfCopies(obj fsm.Value) (nodes []string) {
