@@ -59,6 +59,8 @@ func (r *release) writePackages(all tree) error {
 			Homepage: "https://" + holtModule, Description: "Clustered container orchestrator that speaks the Kubernetes API",
 		}
 		info.Scripts = nfpm.Scripts{PostInstall: "packaging/postinstall.sh", PreRemove: "packaging/preremove.sh"}
+		// The classes sized and replicated run these programs. Holt works without them.
+		info.Recommends, info.Suggests = []string{"e2fsprogs"}, []string{"drbd-utils", "xfsprogs"}
 		info.RPM.BuildHost = "localhost"
 		if info.Contents, err = r.contents(all, stage); err != nil {
 			return err

@@ -74,6 +74,7 @@ func TestArchiveAndDebUnpack(t *testing.T) {
 		test -x holt
 		test -x install.sh
 		dpkg-deb --extract "$0.deb" .
+		test "$(dpkg-deb --field "$0.deb" Recommends Suggests Depends | xargs)" = "Recommends: e2fsprogs Suggests: drbd-utils, xfsprogs"
 		cmp holt usr/bin/holt
 		test -x usr/bin/holt
 		cmp monitoring/alerts.yaml usr/share/holt/monitoring/alerts.yaml
