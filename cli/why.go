@@ -30,7 +30,7 @@ func newWhy() *cobra.Command {
 
 The command follows the chain to the cause, such as from a Deployment to a pod and its claim. It also says what it has not checked.
 It takes pods, Deployments, StatefulSets, DaemonSets, ReplicaSets, ReplicationControllers, Jobs, CronJobs, Services,
-PersistentVolumeClaims, Ingresses, Gateways, their routes, and nodes.
+PersistentVolumeClaims, PersistentVolumes, Ingresses, Gateways, their routes, and nodes.
 The object may be spelled as for kubectl, such as deploy/NAME or pods NAME. The command needs the right to get it.
 It shows other objects only if you may read them.`,
 		Args: cobra.RangeArgs(1, 2),

@@ -93,8 +93,9 @@ type routes struct {
 
 // newRoutes lists Holt's own paths.
 func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed, reporter *status.Reporter,
-	plans *plan.Handler, upgrader, scrapes http.Handler, users access, services *serviceclient.Pool) routes {
-	diagnoses := diagnosis.Config{NoSites: site.Off, HostClaims: site.HostClaims(), DNS: cfg.serviceAddress(DNSAddress), Listens: services.Listens}
+	plans *plan.Handler, upgrader, scrapes http.Handler, users access, c *clients) routes {
+	diagnoses := diagnosis.Config{NoSites: site.Off, HostClaims: site.HostClaims(), DNS: cfg.serviceAddress(DNSAddress),
+		Listens: c.services.Listens, Mounted: c.usage.Volumes}
 	joins := newJoins(cfg, m.state(), m.gossip, m.keys)
 	extra := map[string]http.Handler{
 		join.PathCA:         http.HandlerFunc(joins.CA),
@@ -104,7 +105,7 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 		join.PathKeys:       http.HandlerFunc(joins.Keys),
 		join.PathMembers:    newMembers(m.kinds, m.store, m.raft, m.servers(), cfg.Log),
 		join.PathStatus:     membership.Status(reporter.Own),
-		overview.Path:       reporter.Overview(site.FeedSources(), diagnoses, services, m.servers()),
+		overview.Path:       reporter.Overview(site.FeedSources(), diagnoses, c.services, m.servers()),
 		keyring.PathKeys:    m.keyring.Handler(),
 		api.PathWhy:         explain.Pods(m.state()),
 		api.PathWhyIngress:  explain.Ingresses(m.state(), diagnoses),

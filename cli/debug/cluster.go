@@ -100,7 +100,8 @@ func list(ctx context.Context, c *client.Client, path string, query url.Values, 
 func status(f *filter, r *overview.Report) *overview.Report {
 	out := &overview.Report{Server: r.Server, Time: r.Time, Leader: r.Leader, Errors: r.Errors, Warnings: r.Warnings,
 		Nodes: r.Nodes, Pods: r.Pods, Workloads: r.Workloads, LoadBalancers: r.LoadBalancers, Sites: r.Sites, Certificates: r.Certificates,
-		Extensions: r.Extensions, Requested: r.Requested, NextExpiry: r.NextExpiry, LastBackup: r.LastBackup, NodeVersions: r.NodeVersions}
+		Volumes: r.Volumes, Extensions: r.Extensions, Requested: r.Requested, NextExpiry: r.NextExpiry, LastBackup: r.LastBackup,
+		NodeVersions: r.NodeVersions}
 	for _, p := range r.Problems {
 		command, _, _ := strings.Cut(p.Command, "   #")
 		out.Problems = append(out.Problems, overview.Problem{Severity: p.Severity, Object: f.value(p.Object), Namespace: p.Namespace,

@@ -145,12 +145,8 @@ func (c Cluster) usage(ctx context.Context, on []string) map[nodestats.ClaimRef]
 			err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(nodes, "", node, "proxy") + "/stats/summary"}, &summary)
 			mu.Lock()
 			defer mu.Unlock()
-			for _, pod := range summary.Pods {
-				for _, v := range pod.Volumes {
-					if v.Claim != nil {
-						used[*v.Claim] = v.UsedBytes
-					}
-				}
+			for claim, fs := range summary.Claims() {
+				used[claim] = fs.UsedBytes
 			}
 			return err
 		})

@@ -24,7 +24,9 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 	switch c.Status.Phase {
 	case corev1.ClaimBound:
 		v.state("is bound to the volume %s", c.Spec.VolumeName)
-		v.unchecked("the volume's data and free space")
+		if v.diskImage(volumeutil.Volume(v.View, c.Spec.VolumeName)) == nil {
+			v.unchecked("the volume's data and free space")
+		}
 		if len(v.chain) == 0 { // a resize keeps no pod from a node
 			v.resize(c)
 		}

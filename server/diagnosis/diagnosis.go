@@ -39,6 +39,8 @@ type Diagnosis struct {
 	Unchecked []string `json:"unchecked,omitempty"`
 	// Placement is about the first pod that waits for a node.
 	Placement *scheduler.Explanation `json:"placement,omitempty"`
+	// DiskImage is set if the object is a sized or replicated volume, or its claim.
+	DiskImage *DiskImage `json:"diskImage,omitempty"`
 	// A client can check a site from outside. Addresses are of all serving nodes.
 	Hosts     []string `json:"hosts,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`

@@ -7,6 +7,7 @@
 //	refused pods    the controller's plan, and the Event of admission's last refusal
 //	claims          the plan of the volumes' controller
 //	CSI volumes     CSINodes, VolumeAttachments, and the conditions of claims
+//	disk images     the health of their VolumeCopies, and the use that their nodes report
 //	devices         ResourceClaims and their classes, then the scheduler's allocator
 //	containers      the statuses and Events that agents write
 //	sites           the translation, the nodes' reports, the proxy's parser of password files
@@ -16,7 +17,8 @@
 // # Invariants
 //
 //   - A Diagnosis quotes an object only if Examiner.May allows it, and names what it has left out. The scheduler's verdicts
-//     belong to a pod. The ports and certificates of a site belong to its Ingress.
+//     belong to a pod. The ports and certificates of a site belong to its Ingress. The health and the use of a volume belong to
+//     its claim.
 //   - Every Finding has a next step. Its texts are single lines of printable characters.
 //   - A command contains only names that the API has validated.
 //

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -31,6 +32,8 @@ type Config struct {
 	DNS netip.Addr
 	// Listens, unless nil, connects to a pod's TCP port from the pod's node. An error means that the answer is unknown.
 	Listens func(ctx context.Context, pod *corev1.Pod, port uint16) (bool, error)
+	// Mounted, unless nil, asks nodes for the file systems of their mounted claims. It leaves out the nodes that do not answer.
+	Mounted func(ctx context.Context, nodes []*corev1.Node) map[string]map[nodestats.ClaimRef]nodestats.FS
 }
 
 // Examiner examines the objects of one view.
@@ -45,8 +48,9 @@ type Examiner struct {
 	Survey bool
 
 	// These are filled at their first use.
-	events    map[string]map[types.UID][]*corev1.Event // by namespace
-	judges    map[string]*networkpolicy.Judge          // by namespace
+	events    map[string]map[types.UID][]*corev1.Event       // by namespace
+	judges    map[string]*networkpolicy.Judge                // by namespace
+	mounted   map[string]map[nodestats.ClaimRef]nodestats.FS // by node
 	sites     *ingress.Examiner
 	siteNodes []*corev1.Node
 	probes    int
@@ -95,6 +99,8 @@ func (v visit) examine(obj fsm.Value) {
 		v.service(obj)
 	case *corev1.PersistentVolumeClaim:
 		v.claim(obj)
+	case *corev1.PersistentVolume:
+		v.persistentVolume(obj)
 	case *networkingv1.Ingress:
 		v.ingress(obj)
 	case *kinds.CustomObject:

@@ -23,6 +23,7 @@ const (
 	cronJobs       = "cronjobs.batch"
 	services       = "services"
 	claims         = "persistentvolumeclaims"
+	volumes        = "persistentvolumes"
 	nodes          = "nodes"
 	endpointSlices = "endpointslices.discovery.k8s.io"
 	policies       = "networkpolicies.networking.k8s.io"
@@ -42,7 +43,7 @@ var Kinds = []Kind{
 	{"replicaset", "rs", replicaSets}, {"replicationcontroller", "rc", replications}, {"job", "", jobs}, {"cronjob", "cj", cronJobs},
 	{"service", "svc", services}, {"persistentvolumeclaim", "pvc", claims}, {"ingress", "ing", ingress.Resource},
 	{"gateway", "gtw", gateway.Gateways}, {"httproute", "", gateway.HTTPRoutes}, {"grpcroute", "", gateway.GRPCRoutes},
-	{"tlsroute", "", gateway.TLSRoutes}, {"node", "no", nodes},
+	{"tlsroute", "", gateway.TLSRoutes}, {"node", "no", nodes}, {"persistentvolume", "pv", volumes},
 }
 
 // KindNamed takes the spellings that kubectl takes and prints.
@@ -57,7 +58,7 @@ func KindNamed(word string) (Kind, bool) {
 }
 
 // Namespaced reports whether the kind's objects are in namespaces.
-func (k Kind) Namespaced() bool { return k.Resource != nodes }
+func (k Kind) Namespaced() bool { return k.Resource != nodes && k.Resource != volumes }
 
 // GroupResource returns the API's name of a resource in the store.
 func GroupResource(resource string) schema.GroupResource {

@@ -132,12 +132,14 @@ func (v visit) placed(pod *corev1.Pod) {
 	v.unchecked("what the program answers and logs")
 	before := len(v.d.Findings)
 	if ready.Status != corev1.ConditionTrue && v.lostNode(pod) {
+		v.diskImagesOf(pod)
 		return
 	}
 	for c, s := range containers(pod) {
 		v.container(pod, c, s)
 		v.unhealthyDevices(c, s)
 	}
+	v.diskImagesOf(pod)
 	if pod.Status.Phase == corev1.PodPending && len(v.d.Findings) == before {
 		v.resourceClaimsOf(pod)
 		v.driversOf(pod)

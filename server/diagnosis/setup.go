@@ -7,6 +7,7 @@ const (
 		"if it runs there, read the registrar's log"
 	nextAttacher    = "start the driver's attacher, or set attachRequired: false in its CSIDriver if the driver attaches nothing"
 	nextAttachError = "read the log of the CSI driver's controller; its attacher tries again by itself"
+	nextOneNode     = "delete the pod that uses the volume there, or run both pods on one node; a Deployment needs the strategy Recreate"
 	nextRetry       = "remove that cause; the agent tries again by itself"
 )
 

@@ -60,7 +60,7 @@ func (v visit) resizesOf(pod *corev1.Pod) {
 // csiVolume examines whether the node can mount the visit's PersistentVolume.
 func (v visit) csiVolume(node string) {
 	pv, _ := read[*corev1.PersistentVolume](v)
-	if pv == nil || pv.Spec.CSI == nil || v.unregistered(pv.Spec.CSI.Driver, node) {
+	if pv == nil || pv.Spec.CSI == nil || volumeutil.IsDiskImage(pv) || v.unregistered(pv.Spec.CSI.Driver, node) {
 		return
 	}
 	if driver := volumeutil.Driver(v.View, pv.Spec.CSI.Driver); driver != nil && !ptr.Deref(driver.Spec.AttachRequired, true) {
@@ -119,7 +119,7 @@ func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
 			v.warn(cause+", which has not unmounted it yet", "wait, or read the log of the CSI driver's pod on that node", podsOn(a.Spec.NodeName))
 			return
 		}
-		v.warn(cause, "delete the pod that uses the volume there, or run both pods on one node; a Deployment needs the strategy Recreate", podsOn(a.Spec.NodeName))
+		v.warn(cause, nextOneNode, podsOn(a.Spec.NodeName))
 	case n == nil:
 		v.warn(cause+", which does not exist", "wait: the volume is detached 6 minutes after its last pod there is gone", "")
 	default:

@@ -58,13 +58,14 @@ var (
 	fsmCached    = desc("holt_fsm_encodings", "Objects whose JSON is cached.")
 	fsmCacheSize = desc("holt_fsm_encoding_bytes", "What the cached JSON takes.")
 	objects      = desc("apiserver_storage_objects", "Objects of each resource.", "resource")
+	volumes      = desc("holt_volumes", "Sized and replicated volumes that are Healthy, Degraded or Unavailable.", "health")
 	objectsOf    = desc("apiserver_resource_objects", "Objects of each resource.", "group", "resource")
 )
 
 // Describe is prometheus.Collector's.
 func (s *State) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{raftTerm, raftCommit, raftApplied, raftLeader, raftVoter, raftHas, fsmRevision, fsmObjects,
-		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout, raftVoters, raftWrites} {
+		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout, raftVoters, raftWrites, volumes} {
 		to <- d
 	}
 }
@@ -99,6 +100,7 @@ func (s *State) Collect(to chan<- prometheus.Metric) {
 	gauge(fsmEventSize, float64(st.EventBytes))
 	gauge(fsmCached, float64(st.Encodings))
 	gauge(fsmCacheSize, float64(st.EncodingBytes))
+	collectVolumes(s.store.View(), to)
 	counts := s.count()
 	for _, k := range slices.Concat(s.kinds.All(), s.kinds.Custom().All()) {
 		if k.Custom != nil && s.kinds.ByStore(k.GroupResource().String()) != nil {

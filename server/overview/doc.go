@@ -3,6 +3,6 @@
 // A server builds the Report from its own view and from the other servers' answers, so the report needs no leader. Its
 // size does not grow with the cluster: it has counts, and a bounded list of problems. The command prints it.
 //
-// Package diagnosis examines the objects, so holt status and holt why agree. A report connects to webhooks and to some pods,
-// for a few seconds at most.
+// Package diagnosis examines the objects, so holt status and holt why agree. A report connects to webhooks, to some pods, and
+// to the nodes with disk images, for a few seconds at most.
 package overview

@@ -66,6 +66,9 @@ func (r *Report) writeSummary(b *strings.Builder) {
 	count("Nodes", r.Nodes, fmt.Sprintf("ready; requested: cpu %d%%, memory %d%%, pods %d%%", r.Requested["cpu"], r.Requested["memory"], r.Requested["pods"]))
 	count("Workloads", r.Workloads, "as desired")
 	count("Pods", r.Pods, "ready")
+	if r.Volumes.Health != nil {
+		row("Volumes", r.Volumes.text())
+	}
 	count("Load balancers", r.LoadBalancers, "ready")
 	count("Sites", r.Sites, "served")
 	count("API extensions", r.Extensions, "reachable")

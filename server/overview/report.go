@@ -51,6 +51,7 @@ type Report struct {
 	LoadBalancers Count    `json:"loadBalancers"`
 	Sites         Count    `json:"sites"`
 	Certificates  Count    `json:"certificates"`
+	Volumes       Volumes  `json:"volumes,omitzero"`
 	// Extensions counts webhooks, and APIServices of other servers.
 	Extensions Count `json:"extensions"`
 	// Requested is the percentage of the ready nodes' cpu, memory and pods that pods request.
@@ -147,16 +148,21 @@ func (r *Report) addProblem(p Problem) {
 
 // examine lists an object's first finding. It reports whether the object has no finding.
 func (r *Report) examine(in Input, o *fsm.Object, withState bool) bool {
+	return len(r.examined(in, o, withState).Findings) == 0
+}
+
+// examined lists an object's first finding, and returns its diagnosis.
+func (r *Report) examined(in Input, o *fsm.Object, withState bool) diagnosis.Diagnosis {
 	d := in.examiner.Examine(in.ctx, o)
 	if len(d.Findings) == 0 {
-		return true
+		return d
 	}
 	reason := d.Findings[0].Reason()
 	if withState && !strings.HasPrefix(reason, d.State) {
 		reason = joined(d.State, reason)
 	}
 	r.addFinding(d, d.Findings[0], reason)
-	return false
+	return d
 }
 
 func (r *Report) addFinding(d diagnosis.Diagnosis, f diagnosis.Finding, reason string) {

@@ -43,12 +43,6 @@ func checkWorkloads(r *Report, in Input) {
 	}
 }
 
-func checkClaims(r *Report, in Input) {
-	for o := range objects(in.View, "persistentvolumeclaims") {
-		r.examine(in, o, false)
-	}
-}
-
 func controllerOfKind(obj metav1.Object, kind string) *metav1.OwnerReference {
 	if ref := metav1.GetControllerOfNoCopy(obj); ref != nil && ref.Kind == kind {
 		return ref

@@ -102,7 +102,7 @@ func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	summary, err := g.fetch(ctx, node)
+	summary, err := g.fetch(ctx, node, "?only_cpu_and_memory=true")
 	if err != nil {
 		g.log.Debug("a node does not say what it takes", "node", node.Name, "error", err)
 	}
@@ -111,12 +111,12 @@ func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 	a.summary, a.uid, a.asked = summary, node.UID, time.Now()
 }
 
-func (g *Gatherer) fetch(ctx context.Context, node *corev1.Node) (*nodestats.Summary, error) {
+func (g *Gatherer) fetch(ctx context.Context, node *corev1.Node, query string) (*nodestats.Summary, error) {
 	base, transport, err := g.agents.Agent(node)
 	if err != nil {
 		return nil, err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base.JoinPath("stats", "summary").String()+"?only_cpu_and_memory=true", nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base.JoinPath("stats", "summary").String()+query, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -65,6 +65,19 @@ type ClaimRef struct {
 	Namespace string `json:"namespace"`
 }
 
+// Claims returns the file systems of the claims that the node's pods have mounted.
+func (s *Summary) Claims() map[ClaimRef]FS {
+	all := map[ClaimRef]FS{}
+	for _, pod := range s.Pods {
+		for _, v := range pod.Volumes {
+			if v.Claim != nil {
+				all[*v.Claim] = v.FS
+			}
+		}
+	}
+	return all
+}
+
 // Network has a pod's link twice: as the default one, and in the list of all.
 type Network struct {
 	Time       metav1.Time `json:"time"`

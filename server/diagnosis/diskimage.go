@@ -1,0 +1,188 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// fullVolumePercent is the use of a volume's bytes or inodes from which it gets a warning.
+const fullVolumePercent = 90
+
+// DiskImage describes a sized or replicated volume.
+type DiskImage struct {
+	Health copies.Health `json:"health"`
+	Bytes  int64         `json:"bytes"`
+	// UsedBytes is known while a pod has the file system mounted, and its node answers.
+	UsedBytes *uint64 `json:"usedBytes,omitempty"`
+}
+
+// Size formats bytes for people.
+func Size[T int64 | uint64](bytes T) string {
+	if bytes < 1<<30 {
+		return fmt.Sprintf("%.0f MiB", float64(bytes)/(1<<20))
+	}
+	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
+}
+
+// persistentVolume examines a volume without its claim.
+func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
+	v.state("is %s", pv.Status.Phase)
+	v.checked("the volume's phase")
+	if pv.Status.Phase == corev1.VolumeFailed {
+		v.fail(joined("cannot be reclaimed", pv.Status.Message), "remove that cause, or remove the data yourself and delete the volume", v.kubectl("describe"))
+	}
+	v.diskImage(pv)
+}
+
+// diskImagesOf examines the sized and replicated volumes of a pod that has a node. A survey comes to the claims by itself,
+// so it asks only for a pod that has not started.
+func (v visit) diskImagesOf(pod *corev1.Pod) {
+	pending := pod.Status.Phase == corev1.PodPending
+	if v.Survey && !pending {
+		return
+	}
+	for next, c := range v.boundClaims(pod) {
+		record := next.diskImage(volumeutil.Volume(v.View, c.Spec.VolumeName))
+		if record == nil || !pending {
+			continue
+		}
+		if m := record.Spec.Mirror; m != nil && m.InUse && m.Primary != pod.Spec.NodeName {
+			next.warn("is in use on node "+m.Primary, nextOneNode, podsOn(m.Primary))
+		} else if own := record.Spec.On(pod.Spec.NodeName); own != nil && own.Problem != "" {
+			next.fail("node "+own.Node+" reports: "+own.Problem, nextRetry, "")
+		}
+	}
+}
+
+// diskImage examines the health and the use of a volume, which may be nil. It returns the volume's record, or nil.
+// Further down a chain only an Unavailable volume is a finding, because nothing else keeps a pod from running.
+func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
+	if pv == nil || !volumeutil.IsDiskImage(pv) {
+		return nil
+	}
+	v.checked("the volume's copies")
+	record := volumeutil.RecordOf(v.View, pv)
+	if record == nil {
+		v.fail("the volume is "+string(copies.Unavailable)+": it has no VolumeCopies", "restore a backup into a new claim", "")
+		return nil
+	}
+	verdict := record.Spec.Health(volumeutil.NodesReady(v.View))
+	cause := joined("the volume is "+string(verdict.Health), verdict.Reason)
+	switch {
+	case verdict.Health == copies.Unavailable:
+		v.fail(cause, verdict.Next, promote(pv, verdict.Promote))
+	case verdict.Reason == "":
+	case len(v.chain) == 0:
+		v.warn(cause, verdict.Next, "")
+		v.blockedRepair(pv)
+	default:
+		v.note("%s. Next: %s", cause, verdict.Next)
+	}
+	image := DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
+	text := fmt.Sprintf("%s, with %s", image.Health, Size(image.Bytes))
+	if image.UsedBytes != nil {
+		text += ", of which " + Size(*image.UsedBytes) + " are used"
+	}
+	if len(v.chain) == 0 {
+		v.d.DiskImage = &image
+		v.state("%s; %s", v.d.State, text)
+	} else if verdict.Reason == "" {
+		v.note("the volume is %s", text)
+	}
+	return record
+}
+
+// promote returns the command that says what a promotion would lose. It changes nothing without --accept-loss.
+func promote(pv *corev1.PersistentVolume, node string) string {
+	if node == "" || pv.Status.Phase != corev1.VolumeBound || pv.Spec.ClaimRef == nil {
+		return ""
+	}
+	return inNamespace("holt volume promote "+pv.Spec.ClaimRef.Name+" --node "+node, pv.Spec.ClaimRef.Namespace)
+}
+
+// blockedRepair quotes the leader's last word on the volume's copies, if that says why it cannot act.
+func (v visit) blockedRepair(pv *corev1.PersistentVolume) {
+	if ref := pv.Spec.ClaimRef; ref != nil && !v.Survey {
+		if c := volumeutil.Claim(v.View, ref.Namespace, ref.Name); c != nil {
+			e := v.lastEvent(c, "NoNodeForCopy", "EvictionBlocked", "CopyReplaced", "PodEvicted", "PrimaryChanged")
+			if e != nil && e.Type == corev1.EventTypeWarning {
+				v.note("the last Event says: %s", e.Message)
+			}
+		}
+	}
+}
+
+// fullness warns of a volume that is nearly full, and returns its used bytes if they are known.
+func (v visit) fullness(pv *corev1.PersistentVolume, spec *copies.Spec) *uint64 {
+	ref := pv.Spec.ClaimRef
+	if ref == nil || spec.FSType == "" || v.Survey && len(v.chain) > 0 {
+		return nil
+	}
+	for _, c := range spec.Copies {
+		if !spec.Serves(c.Node) || spec.Mirror != nil && spec.Mirror.Primary != c.Node {
+			continue
+		}
+		fs := v.mountedOn(c.Node)[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}]
+		what, most := "bytes", percent(fs.UsedBytes, fs.AvailableBytes)
+		if inodes := percent(fs.InodesUsed, fs.InodesFree); inodes > most {
+			what, most = "inodes", inodes
+		}
+		const next = "raise the claim's spec.resources.requests.storage, or delete files"
+		switch cause := fmt.Sprintf("%d%% of the volume's %s are used", most, what); {
+		case most < fullVolumePercent:
+		case len(v.chain) == 0:
+			v.warn(cause, next, inNamespace("kubectl edit pvc/"+ref.Name, ref.Namespace))
+		default:
+			v.note("%s. Next: %s", cause, next)
+		}
+		return fs.UsedBytes
+	}
+	return nil
+}
+
+func percent(used, free *uint64) uint64 {
+	if used == nil || free == nil {
+		return 0
+	}
+	return 100 * *used / max(1, *used+*free)
+}
+
+// mountedOn returns the file systems of a node's mounted claims. A survey asks all nodes with disk images side by side.
+func (v visit) mountedOn(node string) map[nodestats.ClaimRef]nodestats.FS {
+	if _, asked := v.mounted[node]; asked || v.Mounted == nil {
+		return v.mounted[node]
+	}
+	names := []string{node}
+	if v.Survey {
+		for o := range v.View.List(nodes, "") {
+			for range v.View.ByIndex(copies.Store, kinds.ByCopy, o.Name) {
+				names = append(names, o.Name)
+				break
+			}
+		}
+	}
+	var ready []*corev1.Node
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if n := volumeutil.Node(v.View, name); n != nil && podrules.NodeReady(n) && v.mounted[name] == nil {
+			ready = append(ready, n)
+		}
+	}
+	if v.mounted == nil {
+		v.mounted = map[string]map[nodestats.ClaimRef]nodestats.FS{}
+	}
+	answers := v.Mounted(v.ctx, ready)
+	for _, name := range names {
+		if v.mounted[name] == nil {
+			v.mounted[name] = answers[name]
+		}
+	}
+	return v.mounted[node]
+}

@@ -1,0 +1,55 @@
+package overview
+
+import (
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/diagnosis"
+)
+
+// Volumes sums up the sized and replicated volumes.
+type Volumes struct {
+	Health map[copies.Health]int `json:"health"`
+	Bytes  int64                 `json:"bytes"`
+	// UsedBytes counts only the volumes that pods have mounted.
+	UsedBytes uint64 `json:"usedBytes"`
+}
+
+// checkClaims examines the claims, and the sized and replicated volumes that have no claim.
+func checkClaims(r *Report, in Input) {
+	for o := range objects(in.View, volumeutil.Claims) {
+		r.Volumes.add(r.examined(in, o, false).DiskImage)
+	}
+	for o := range objects(in.View, volumeutil.Volumes) {
+		if pv := o.Value.(*corev1.PersistentVolume); volumeutil.IsDiskImage(pv) && (pv.Status.Phase == corev1.VolumeReleased || pv.Spec.ClaimRef == nil) {
+			r.Volumes.add(r.examined(in, o, false).DiskImage)
+		}
+	}
+}
+
+func (v *Volumes) add(image *diagnosis.DiskImage) {
+	if image == nil {
+		return
+	}
+	if v.Health == nil {
+		v.Health = map[copies.Health]int{}
+	}
+	v.Health[image.Health]++
+	if v.Bytes += image.Bytes; image.UsedBytes != nil {
+		v.UsedBytes += *image.UsedBytes
+	}
+}
+
+func (v Volumes) text() string {
+	var counts []string
+	for _, h := range []copies.Health{copies.Healthy, copies.Degraded, copies.Unavailable} {
+		if v.Health[h] > 0 {
+			counts = append(counts, fmt.Sprint(v.Health[h], " ", h))
+		}
+	}
+	return fmt.Sprintf("%s; %s in all, mounted volumes use %s", strings.Join(counts, ", "), diagnosis.Size(v.Bytes), diagnosis.Size(v.UsedBytes))
+}

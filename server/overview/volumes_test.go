@@ -1,0 +1,89 @@
+package overview
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/server/diagnosis"
+)
+
+// diskImage returns a bound claim, its volume of 1 GiB, and its record.
+func diskImage(name, spec string) []string {
+	return []string{
+		`persistentvolumeclaims ` + name + ` spec: {volumeName: ` + name + `}, status: {phase: Bound}`,
+		`persistentvolumes ` + name + ` spec: {claimRef: {namespace: default, name: ` + name + `}, csi: {driver: volumes.holt.dev, volumeHandle: ` + name + `}}, status: {phase: Bound}`,
+		`volumecopies.volumes.holt.dev ` + name + ` spec: {capacity: 1073741824, fsType: ext4, ` + spec + `}`,
+	}
+}
+
+func volumesInput(t *testing.T, more ...string) (in Input, asked *int) {
+	objects := append(more, `persistentvolumes kept spec: {csi: {driver: volumes.holt.dev, volumeHandle: kept}}, status: {phase: Released}`,
+		`volumecopies.volumes.holt.dev kept spec: {copies: [{node: gone, state: Current}]}`)
+	for name, spec := range map[string]string{
+		"fine":  `copies: [{node: n1, state: Current}]`,
+		"full":  `copies: [{node: n1, state: Current}]`,
+		"half":  `mirror: {primary: n1}, copies: [{node: n1, state: Current}, {node: gone, state: Stale, size: 1}]`,
+		"stale": `mirror: {primary: gone}, copies: [{node: gone, state: Current}, {node: n1, state: Stale, size: 1}]`,
+	} {
+		objects = append(objects, diskImage(name, spec)...)
+	}
+	in, asked = input(cluster(t, objects...)), new(0)
+	in.Diagnoses.Mounted = func(_ context.Context, nodes []*corev1.Node) map[string]map[nodestats.ClaimRef]nodestats.FS {
+		*asked += len(nodes)
+		return map[string]map[nodestats.ClaimRef]nodestats.FS{"n1": {
+			{Namespace: "default", Name: "fine"}: {UsedBytes: new(uint64(10 << 20)), AvailableBytes: new(uint64(990 << 20))},
+			{Namespace: "default", Name: "full"}: {UsedBytes: new(uint64(950 << 20)), AvailableBytes: new(uint64(50 << 20))}}}
+	}
+	return in, asked
+}
+
+func TestVolumes(t *testing.T) {
+	in, asked := volumesInput(t)
+	wantProblems(t, in,
+		"error persistentvolumeclaim/stale: the volume is Unavailable: node gone is not Ready; the copy on node n1 is Stale $ holt volume promote stale --node n1 -n default",
+		"error persistentvolume/kept: the volume is Unavailable: node gone is not Ready $ holt why persistentvolume/kept",
+		"warning persistentvolumeclaim/full: 95% of the volume's bytes are used $ kubectl edit pvc/full -n default",
+		"warning persistentvolumeclaim/half: the volume is Degraded: node gone is not Ready, and its copy is Stale $ holt why")
+	if *asked != 1 {
+		t.Errorf("the node was asked %d times", *asked)
+	}
+	const row = "Volumes         2 Healthy, 1 Degraded, 2 Unavailable; 4.0 GiB in all, mounted volumes use 960 MiB\n"
+	if text := Build(t.Context(), in).Text(false); !strings.Contains(text, row) {
+		t.Error(text)
+	}
+}
+
+func TestWhyExplainsVolumes(t *testing.T) {
+	user := func(claim, node, status string) string {
+		return `pods ` + claim + ` spec: {schedulerName: default-scheduler, nodeName: "` + node + `", volumes: [{persistentVolumeClaim: {claimName: ` + claim + `}}]}, status: {` + status + `}`
+	}
+	in, _ := volumesInput(t, append(diskImage("busy", `mirror: {primary: n2, inUse: true}, copies: [{node: n1, state: Current}, {node: n2, state: Current}]`),
+		`nodes n2 status: {`+isReady+`}`, user("busy", "n1", "phase: Pending"), user("fine", "n1", "phase: Pending"),
+		user("half", "n1", isReady), user("stale", "", "phase: Pending"),
+		`events e involvedObject: {uid: half}, type: Warning, reason: NoNodeForCopy, message: no third node`)...)
+	for _, c := range []struct{ resource, name, want string }{
+		{"persistentvolumeclaims", "fine", "is bound to the volume fine; Healthy, with 1.0 GiB, of which 10 MiB are used\n"},
+		{"persistentvolumeclaims", "half", "Next: start node gone; after 10 minutes"},
+		{"persistentvolumeclaims", "half", "note: the last Event says: no third node"},
+		{"persistentvolumes", "stale", "holt volume promote --accept-loss uses the copy on node n1, and loses each write that only node gone has"},
+		{"pods", "stale", "error: persistentvolumeclaim/stale: the volume is Unavailable"},
+		{"pods", "half", "note: persistentvolumeclaim/half: the volume is Degraded"},
+		{"pods", "busy", "warning: persistentvolumeclaim/busy: is in use on node n2"},
+		{"pods", "fine", "Next: wait for the pod to start"}, // and not for a CSI driver
+	} {
+		key := fsm.Key{Resource: c.resource, Namespace: "default", Name: c.name}
+		if c.resource == "persistentvolumes" {
+			key.Namespace = ""
+		}
+		o, _ := in.View.Get(key)
+		d := (&diagnosis.Examiner{Config: in.Diagnoses, View: in.View, Now: now}).Examine(t.Context(), o)
+		if !strings.Contains(d.Text(), c.want) {
+			t.Errorf("want %q:\n%s", c.want, d.Text())
+		}
+	}
+}
