@@ -10,11 +10,6 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// Node returns the node, or nil.
-func Node(v fsm.View, name string) *corev1.Node {
-	return get[*corev1.Node](v, fsm.Key{Resource: "nodes", Name: name})
-}
-
 // NodesReady returns the argument of copies.Spec.Health.
 func NodesReady(v fsm.View) func(string) bool {
 	return func(name string) bool {
