@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/failover"
 )
 
@@ -22,6 +23,8 @@ var allNodes = fsm.Key{Resource: "nodes"}
 const (
 	// recheckInterval is how often a fenced pod is checked again, because other nodes may have lost a label or gone.
 	recheckInterval = 30 * time.Second
+	// copyInterval is how often a pod on a failed node looks again whether the other copy of its volume is usable.
+	copyInterval = time.Second
 	// reportAfter is how long the witnesses may take before an Event says that they are missing.
 	reportAfter = 10 * time.Second
 )
@@ -113,7 +116,9 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 	switch {
 	case !evicted:
 	case now.Before(deadline):
-		p.At(deadline)
+		if p.At(deadline); volumeutil.CanLeave(v, pod) != nil {
+			p.At(now.Add(copyInterval))
+		}
 	default:
 		p.Delete("pods", pod)
 		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction", "Deleting pod from node "+node.Name)
@@ -164,12 +169,12 @@ func unfence(p *controllers.Plan, pod *corev1.Pod) {
 }
 
 // quick reports whether an eviction leads to a replacement at once. An exclusive pod needs its node for that, and so does a
-// pod whose replacement waits for the unmount of a volume.
+// pod whose replacement waits for the unmount of a volume. A replicated volume must be usable on another node.
 func quick(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
 	if fence.Lost(node) && (fence.Exclusive(pod) || blocksVolume(v, pod)) {
 		return false
 	}
-	return (!fence.Exclusive(pod) || fence.Fenced(pod)) && failover.Movable(v, pod, node)
+	return (!fence.Exclusive(pod) || fence.Fenced(pod)) && failover.Movable(v, pod, node) && volumeutil.CanLeave(v, pod) == nil
 }
 
 // toleratedUntil returns when the pod must leave its node. It reports false if the pod may stay for ever.

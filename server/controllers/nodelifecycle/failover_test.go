@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/server/admission"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -47,6 +48,19 @@ func attached(mode corev1.PersistentVolumeAccessMode) trait {
 		claiming(corev1.PersistentVolumeSpec{AccessModes: []corev1.PersistentVolumeAccessMode{mode},
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: source}})(c, p)
 		c.Put(&storagev1.VolumeAttachment{ObjectMeta: metav1.ObjectMeta{Name: attachment.Name(source, "n1")}})
+	}
+}
+
+// diskImage gives the pod a volume with a Current copy on n1. With the state of a copy on n2, the volume is replicated.
+func diskImage(peer copies.State) trait {
+	return func(c *ct.Cluster, p *corev1.Pod) {
+		claiming(corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
+			CSI: &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: "pv"}}})(c, p)
+		spec := copies.Spec{Copies: []copies.Copy{{Node: "n1", State: copies.Current}}}
+		if peer != "" {
+			spec.Mirror, spec.Copies = &copies.Mirror{Primary: "n1"}, append(spec.Copies, copies.Copy{Node: "n2", State: peer})
+		}
+		c.Put(&copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: "pv"}, Spec: spec})
 	}
 }
 
@@ -151,6 +165,10 @@ func TestFailover(t *testing.T) {
 		"of a StatefulSet, with a disk":       {[]trait{stateful, attached(corev1.ReadWriteOnce), admitted}, 12, true},
 		"a replica that fits one node":        {[]trait{replica, selecting("disk", "ssd"), admitted}, 300, false},
 		"a replica whose template has a node": {[]trait{replica, namedInTemplate, admitted}, 300, false},
+		"a replica with a sized volume":       {[]trait{replica, diskImage(""), admitted}, 300, false},
+		"a replica with two Current copies":   {[]trait{replica, diskImage(copies.Current), admitted}, 2, false},
+		"a replica on the only Current copy":  {[]trait{replica, diskImage(copies.Stale), admitted}, 300, false},
+		"of a StatefulSet, with two copies":   {[]trait{stateful, diskImage(copies.Current), admitted}, 12, true},
 		"of a Job":                            {[]trait{of("batch/v1", "Job"), admitted}, 300, false},
 		"of an operator":                      {[]trait{of("postgresql.cnpg.io/v1", "Cluster"), admitted}, 300, false},
 		"of a foreign StatefulSet":            {[]trait{of("apps.kruise.io/v1beta1", "StatefulSet"), admitted}, 300, false},
@@ -173,6 +191,21 @@ func TestFailover(t *testing.T) {
 				t.Errorf("evicted after %d s, want %d; taken for dead: %t", seconds, c.seconds, replaced)
 			}
 		})
+	}
+}
+
+func TestAPodLeavesALostNodeWhenItsOtherCopyTakesPods(t *testing.T) {
+	w := with(t, twoNodes, replica, diskImage(copies.Current), admitted)
+	for _, cordoned := range []bool{true, false} {
+		ct.Edit(w.Cluster, "n2", func(n *corev1.Node) { n.Spec.Unschedulable = cordoned })
+		if cordoned {
+			w.loseNode()
+			w.settle()
+		}
+		w.Now = w.Now.Add(20 * time.Second)
+		if w.settle(); w.evicted() == cordoned {
+			t.Fatalf("evicted: %t", cordoned)
+		}
 	}
 }
 
