@@ -69,6 +69,8 @@ var topics = []struct {
 	{"cpu", false, cpu, "no sign of starvation"},
 	{"disk", false, disks, "has room"},
 	{"folders", true, nodeFolders, "drivers and log collectors find theirs"},
+	{"sized", true, sizedVolumes, "has loop devices and e2fsprogs"},
+	{"xfs", true, optional(checkXFS), "has xfsprogs, for volumes with fsType xfs"},
 	{"network", false, routes, "no conflict of addresses or routes"},
 	{"latency", false, latency, "no open connection to a server is slow"},
 	{"ports", false, freePorts, "no other program has Holt's ports"},

@@ -136,3 +136,15 @@ func TestFoldersOfAKubelet(t *testing.T) {
 		t.Errorf("a machine with a kubelet has the findings %s", got)
 	}
 }
+
+func TestMissingProgramsOfVolumesAreNoFailure(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	c := &checker{}
+	sizedVolumes(c)
+	optional(checkXFS)(c)
+	const want = "[{ warning the classes sized and replicated do not work here: mkfs.ext4 is missing install the package e2fsprogs} " +
+		"{ ok such volumes are optional, and do not work here: mkfs.xfs is missing install the package xfsprogs}]"
+	if got := fmt.Sprint(c.findings); got != want {
+		t.Error(got)
+	}
+}
