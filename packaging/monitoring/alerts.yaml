@@ -134,6 +134,22 @@ groups:
     annotations:
       summary: A site's certificate expires within 7 days.
       description: Run holt status. It says why {{ $labels.namespace }}/{{ $labels.secret_name }} is not renewed.
+- name: holt-volumes
+  rules:
+  - alert: HoltVolumeUnavailable
+    expr: max by (cluster) (holt_volumes{health="Unavailable"}) > 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: A sized or replicated volume has no usable copy.
+      description: Run holt status. It names the claim and the next step.
+  - alert: HoltVolumeDegraded
+    expr: max by (cluster) (holt_volumes{health="Degraded"}) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: A replicated volume has only one usable copy.
+      description: Run holt status. It names the claim and the next step.
 - name: holt-traffic
   rules:
   - alert: HoltSiteErrors

@@ -327,3 +327,31 @@ tests:
       exp_annotations:
         summary: A node's proxy has reached 70% of its connections.
         description: One Service is refused at 80%. Raise the limit of open files of the agent at a, or add nodes.
+- name: HoltVolumeUnavailable
+  interval: 1m
+  input_series:
+  - {series: 'holt_volumes{cluster="down",health="Unavailable",instance="a"}', values: 1x10}
+  - {series: 'holt_volumes{cluster="down",health="Unavailable",instance="b"}', values: 1x10}
+  - {series: 'holt_volumes{cluster="rebooted",health="Unavailable"}', values: 0 0 0 0 1 1 1 0x3}
+  - {series: 'holt_volumes{cluster="rebooted",health="Healthy"}', values: 3x10}
+  alert_rule_test:
+  - alertname: HoltVolumeUnavailable
+    eval_time: 6m
+    exp_alerts:
+    - exp_labels: {severity: critical, cluster: down}
+      exp_annotations:
+        summary: A sized or replicated volume has no usable copy.
+        description: Run holt status. It names the claim and the next step.
+- name: HoltVolumeDegraded
+  interval: 1m
+  input_series:
+  - {series: 'holt_volumes{cluster="stuck",health="Degraded"}', values: 1x40}
+  - {series: 'holt_volumes{cluster="replacing",health="Degraded"}', values: 0x15 1x24}
+  alert_rule_test:
+  - alertname: HoltVolumeDegraded
+    eval_time: 31m
+    exp_alerts:
+    - exp_labels: {severity: warning, cluster: stuck}
+      exp_annotations:
+        summary: A replicated volume has only one usable copy.
+        description: Run holt status. It names the claim and the next step.

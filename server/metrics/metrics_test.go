@@ -10,11 +10,15 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/consensus"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/metrics"
 )
@@ -138,6 +142,22 @@ func TestState(t *testing.T) {
 		`apiserver_current_inflight_requests{request_kind="mutating"} 2`, `apiserver_current_inflight_requests{request_kind="readOnly"} 1`,
 		`apiserver_current_inqueue_requests{request_kind="mutating"} 4`,
 		`apiserver_audit_event_total 5`, `apiserver_audit_error_total{plugin="log"} 1`, `apiserver_audit_level_total{level="Metadata"} 9`)
+}
+
+func TestVolumesAreCountedByHealth(t *testing.T) {
+	c, s := ct.New(t), metrics.New("v1")
+	c.Put(ct.Node("a", 1, time.Now()))
+	here, gone := copies.Copy{Node: "a", State: copies.Current}, copies.Copy{Node: "gone", State: copies.Current}
+	for name, spec := range map[string]copies.Spec{
+		"sized": {Copies: []copies.Copy{here}}, "snapshot": {Snapshot: true, Copies: []copies.Copy{gone}},
+		"replicated": {Mirror: &copies.Mirror{Primary: "a"}, Copies: []copies.Copy{here, gone}},
+	} {
+		c.Put(&copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec})
+	}
+	if err := s.Register(metrics.NewState(c.Store, c.Kinds, member{})); err != nil {
+		t.Fatal(err)
+	}
+	wants(t, scrape(t, s), `holt_volumes{health="Healthy"} 1`, `holt_volumes{health="Degraded"} 1`, `holt_volumes{health="Unavailable"} 0`)
 }
 
 func TestNothingIsRegisteredTwice(t *testing.T) {
