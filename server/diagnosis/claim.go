@@ -13,6 +13,7 @@ import (
 var claimAdvice = []advice{
 	{"not found", "create the StorageClass, or create the claim again with a class that kubectl get storageclass lists"},
 	{"access modes", "create the claim again with ReadWriteOnce, which the pods of one node can share, or with the class of a CSI driver, or provide an NFS volume"},
+	{"no node can take", "remove the cause on one node, or on two for a replicated volume; holt check there says what to install"},
 	{"no-provisioner", "create a PersistentVolume of that class, with the claim's size and access modes"},
 	{"no storage class is set", "create a PersistentVolume that fits, or create the claim again with a storageClassName"},
 	{"already bound", "name another volume in a new claim, or remove the volume's claimRef if its data may be reused"},
@@ -46,6 +47,8 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 		v.note("it gets its volume once its pod has a node")
 	case "WaitForFirstConsumer":
 		v.note("it gets its volume once a pod uses it")
+	case "Provisioning":
+		v.copying(c, e.Message)
 	case "ExternalProvisioning":
 		v.provisioning(c, e.Message)
 	default:

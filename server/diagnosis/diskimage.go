@@ -42,6 +42,17 @@ func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 	v.diskImage(pv)
 }
 
+// copying explains a claim whose disk image is being filled from a data source.
+func (v visit) copying(c *corev1.PersistentVolumeClaim, message string) {
+	next := "wait"
+	if record := volumeutil.Record(v.View, volumeutil.VolumeName(c)); record != nil {
+		if verdict := record.Spec.Health(volumeutil.NodesReady(v.View)); verdict.Health == copies.Unavailable {
+			message, next = joined(message, verdict.Reason), verdict.Next
+		}
+	}
+	v.warn(message, next, v.kubectl("describe"))
+}
+
 // diskImagesOf examines the sized and replicated volumes of a pod that has a node. A survey comes to the claims by itself,
 // so it asks only for a pod that has not started.
 func (v visit) diskImagesOf(pod *corev1.Pod) {

@@ -2,12 +2,14 @@ package overview
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/server/diagnosis"
 )
@@ -85,5 +87,29 @@ func TestWhyExplainsVolumes(t *testing.T) {
 		if !strings.Contains(d.Text(), c.want) {
 			t.Errorf("want %q:\n%s", c.want, d.Text())
 		}
+	}
+}
+
+func TestPendingClaimsOfDiskImages(t *testing.T) {
+	node := func(name, offer string) string {
+		return `nodes ` + name + ` metadata: {annotations: {` + localvolume.PathAnnotation + `: /data, volumes.holt.dev/offer: '` + offer + `'}}, status: {` + isReady + `}`
+	}
+	class := func(name, copies string) string {
+		return `storageclasses.storage.k8s.io ` + name + ` provisioner: volumes.holt.dev, volumeBindingMode: WaitForFirstConsumer, parameters: {copies: "` + copies + `"}`
+	}
+	claim := func(name, class string) string {
+		return `persistentvolumeclaims ` + name + ` spec: {storageClassName: ` + class + `, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}, status: {phase: Pending}`
+	}
+	c := cluster(t, node("a", `{"bytes":0}`), node("b", `{"bytes":9000000000,"noReplicated":"install drbd-utils"}`), class("sized", "1"), class("replicated", "2"),
+		claim("fits", "sized"), claim("twice", "replicated"), claim("clone", "sized"),
+		`volumecopies.volumes.holt.dev pvc-clone spec: {source: other, copies: [{node: b, state: Current, problem: the source is in use}]}`)
+	var got []string
+	for _, p := range Build(t.Context(), input(c)).Problems {
+		if strings.HasPrefix(p.Object, "persistentvolumeclaim/") {
+			got = append(got, string(p.Severity)+" "+p.Object+" "+p.Reason)
+		}
+	}
+	if !regexp.MustCompile(`^error \S+/twice .*install drbd-utils.*\nwarning \S+/clone Copying .*the source is in use$`).MatchString(strings.Join(got, "\n")) {
+		t.Errorf("%q", got)
 	}
 }
