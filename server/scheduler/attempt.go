@@ -90,7 +90,7 @@ func (r *round) refuse(w *waiting, d *decision, nominated []*placed) {
 	} else {
 		nodeName, message = r.preempt(w.pod, d, nominated)
 		if a.volumes.usesImages() {
-			d.wakes |= copiesChanged | nodeTaints // a second copy needs a node that is Ready and not cordoned
+			d.wakes |= copiesChanged | nodeTaints // a second copy needs a node that is not cordoned
 		}
 		r.state.queue.park(w, d.wakes, r.now)
 	}

@@ -8,6 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // event is a set of changes in the cluster. A parked pod is tried again only after a change that could help it.
@@ -25,7 +27,7 @@ const (
 	namespaceChanged
 	budgetChanged
 	storageChanged
-	copiesChanged  // a record of disk images, a volume snapshot, or the offer of a node
+	copiesChanged  // a record of disk images, a volume snapshot, or the offer or the readiness of a node
 	limitsChanged  // the drivers of a node, or its attached volumes
 	devicesChanged // devices were published, deallocated or untainted
 	searchResumed  // a search for devices may go on
@@ -40,7 +42,8 @@ func nodeChanges(old, obj *corev1.Node) event {
 	if !equality.Semantic.DeepEqual(old.Status.Allocatable, obj.Status.Allocatable) {
 		what |= nodeRoom
 	}
-	if old.Annotations[copies.OfferAnnotation] != obj.Annotations[copies.OfferAnnotation] {
+	if old.Annotations[copies.OfferAnnotation] != obj.Annotations[copies.OfferAnnotation] ||
+		podrules.NodeReady(old) != podrules.NodeReady(obj) || fence.Lost(old) != fence.Lost(obj) {
 		what |= copiesChanged
 	}
 	if old.Spec.Unschedulable != obj.Spec.Unschedulable || !slices.EqualFunc(old.Spec.Taints, obj.Spec.Taints, sameTaint) ||
