@@ -42,4 +42,13 @@ func checkRecords(t *testing.T, admin, node apiCaller) {
 	report := func(r *copies.VolumeCopies) { r.Spec.On("n1").Size = 1 << 20 }
 	put("a report", http.StatusOK, report)
 	put("no change at an old revision", http.StatusConflict, report)
+
+	admin.must(t, "POST", "/api/v1/persistentvolumes", `{metadata: {name: own},
+		spec: {capacity: {storage: 1Mi}, accessModes: [ReadWriteOnce], csi: {driver: volumes.holt.dev, volumeHandle: own}}}`)
+	if code, answer := admin.try(t, "DELETE", records+"/own", ""); code != http.StatusForbidden {
+		t.Errorf("the record of a volume is deleted: %d %s", code, answer)
+	}
+	admin.must(t, "DELETE", records+"/other", "")
+	admin.await(t, records+"/other", "NotFound") // its nodes do not exist
+	admin.await(t, storageAPI+"storageclasses/sized", copies.Driver)
 }

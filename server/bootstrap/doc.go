@@ -2,9 +2,10 @@
 //
 //	start of each term   Run: the first namespaces, the API's Service, the keys, the default roles
 //	during the term      KeepEndpoints: the API's EndpointSlice, and the objects of Run again, except for the roles
+//	once in a cluster    AddStorageClasses: the classes sized and replicated, as soon as all servers know them
 //	a new cluster        Run also stores its Secrets: the CA, the gossip key and the join tokens
 //
 // These writes skip admission, because the objects that admission needs are among them.
 //
-// Only the leader calls Run and KeepEndpoints. Any goroutine may use a Bootstrapper.
+// Only the leader calls Run, KeepEndpoints and AddStorageClasses. Any goroutine may use a Bootstrapper.
 package bootstrap

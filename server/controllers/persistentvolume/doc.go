@@ -1,4 +1,4 @@
-// Package persistentvolume binds claims to volumes, provisions local volumes, and reclaims volumes whose claim is gone.
+// Package persistentvolume binds claims to volumes, provisions folders and disk images, and reclaims volumes whose claim is gone.
 // Phases, events and annotations are Kubernetes'.
 //
 //	claim   Pending -> Bound -> Lost (its volume is gone or belongs to another claim)
@@ -10,6 +10,15 @@
 //
 // A WaitForFirstConsumer claim waits until the scheduler reserves a volume or selects a node
 // (volume.kubernetes.io/selected-node). The agent's part is in internal/contract/localvolume.
+//
+// A disk image has a record (internal/contract/copies). These are the steps, each of which a new leader can continue:
+//
+//	create   the record, marked with its claim -> the copy of a data source, if any -> the volume -> the mark is removed
+//	grow     the record's Request -> the volume's capacity, after the disk images -> the claim's, after the file system
+//	delete   the record, unless it is being copied -> the volume -> both finalizers, once no existing node has a copy
+//
+// One key plans all new records and all growth, so no two claims get the same bytes or the same port. Volume snapshots and
+// moves take room in other plans. If they collide with a claim, the agent's reservation fails, and its copy has a Problem.
 //
 // The controller holds no state.
 package persistentvolume
