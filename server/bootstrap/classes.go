@@ -11,16 +11,17 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/consensus"
 )
 
 // classesPause is the time between two questions to the servers during an upgrade.
 const classesPause = 2 * time.Second
 
-// AddStorageClasses creates the classes sized and replicated as soon as all servers know their records. It does so once in
+// AddStorageClasses creates the classes sized and replicated as soon as all servers know them. It does so once in
 // a cluster's life, so users may replace or delete the classes. It returns when that is done, or when ctx ends.
 func (b *Bootstrapper) AddStorageClasses(ctx context.Context) {
 	for ctx.Err() == nil {
-		err := addStorageClasses(ctx, b.objects, b.cfg.Raft.Group().AllStore)
+		err := addStorageClasses(ctx, b.objects, b.cfg.Raft.AllKnow)
 		if err == nil {
 			return
 		}
@@ -29,13 +30,13 @@ func (b *Bootstrapper) AddStorageClasses(ctx context.Context) {
 	}
 }
 
-func addStorageClasses(ctx context.Context, o systemObjects, allStore func(context.Context, string) error) error {
+func addStorageClasses(ctx context.Context, o systemObjects, allKnow func(context.Context, consensus.Feature) error) error {
 	mark := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "holt-storage-classes"},
 		Data: map[string]string{"note": "Holt has created the storage classes sized and replicated. Without this ConfigMap, the next leader creates them again."}}
 	if _, done := o.view().Get(o.key(mark)); done {
 		return nil
 	}
-	if err := allStore(ctx, copies.Store); err != nil {
+	if err := allKnow(ctx, consensus.DiskImages); err != nil {
 		return err
 	}
 	var ops []fsm.Op

@@ -9,6 +9,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/server/consensus"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -18,7 +19,7 @@ func TestStorageClassesAreAddedOnceAllServersKnowThem(t *testing.T) {
 	c.Create(&storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "replicated"}, Provisioner: "example.com/own"})
 	add := func(refusal error, want string) {
 		t.Helper()
-		err := addStorageClasses(t.Context(), systemObjects{kinds.Builtin(), c.Store.View, c.Propose}, func(context.Context, string) error { return refusal })
+		err := addStorageClasses(t.Context(), systemObjects{kinds.Builtin(), c.Store.View, c.Propose}, func(context.Context, consensus.Feature) error { return refusal })
 		got := ""
 		for _, class := range ct.List[*storagev1.StorageClass](c) {
 			got += fmt.Sprintf("%s=%s ", class.Name, class.Provisioner)

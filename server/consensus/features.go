@@ -15,8 +15,11 @@ const FencingWitnesses Feature = "fencing-witnesses"
 // KeyRotation says that a server follows a rotation of the CA, and keeps its cluster's ID afterwards.
 const KeyRotation Feature = "key-rotation"
 
+// DiskImages says that a server provisions and schedules the volumes of the classes sized and replicated.
+const DiskImages Feature = "disk-images"
+
 // features are the features of this build.
-var features = []Feature{FencingWitnesses, ObjectStaging, KeyRotation}
+var features = []Feature{FencingWitnesses, ObjectStaging, KeyRotation, DiskImages}
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {

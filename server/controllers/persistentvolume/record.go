@@ -43,13 +43,13 @@ func recordKey(name string) fsm.Key { return fsm.Key{Resource: copies.Store, Nam
 func (b *binder) record(record *copies.VolumeCopies) {
 	hasNode := func(c copies.Copy) bool { return volumeutil.Node(b.view, c.Node) != nil }
 	claim, pending := pendingClaimKey(record)
-	switch {
+	switch pv := volumeutil.Volume(b.view, record.Name); {
 	case record.DeletionTimestamp != nil:
 		if !slices.ContainsFunc(record.Spec.Copies, hasNode) {
 			b.dropFinalizer(copies.Store, record)
 		}
 	case !pending:
-	case volumeutil.Volume(b.view, record.Name) != nil:
+	case pv != nil && volumeutil.IsDiskImage(pv):
 		next := record.DeepCopy()
 		delete(next.Annotations, pendingClaim)
 		b.plan.Update(copies.Store, next)
