@@ -108,7 +108,7 @@ func (h *host) powerOff(ctx context.Context) error {
 	if err := h.reaped(ctx); err != nil {
 		return err
 	}
-	if err := unmountBelow(h.paths.dir); err != nil {
+	if err := unmountBelow(h.paths.dir, h.paths.data); err != nil {
 		return err
 	}
 	if err := h.lan.disconnect(h.hostRecord); err != nil {
@@ -123,7 +123,11 @@ func (h *host) powerOff(ctx context.Context) error {
 	if err := os.Mkdir(h.paths.run, 0o700); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return loop.DetachBelow(h.paths.data)
+	// The data folder may be a disk of its own. After its unmount, the kernel no longer knows the paths of the disk images.
+	if err := loop.DetachBelow(h.paths.data); err != nil {
+		return err
+	}
+	return unmountBelow(h.paths.data)
 }
 
 func (h *host) pause(ctx context.Context) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,13 +17,14 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// unmountBelow unmounts everything at or below dir in this mount namespace. It returns an error if anything is left.
-func unmountBelow(dir string) error {
+// unmountBelow unmounts everything at or below dir in this mount namespace, except the given mount points. It fails if anything else is left.
+func unmountBelow(dir string, except ...string) error {
 	for {
 		mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
 		if err != nil {
 			return fmt.Errorf("listing mounts: %w", err)
 		}
+		mounts = slices.DeleteFunc(mounts, func(m *mountinfo.Info) bool { return slices.Contains(except, m.Mountpoint) })
 		if len(mounts) == 0 {
 			return nil
 		}
