@@ -73,7 +73,7 @@ unit: export HOLT_SHIM := $(CURDIR)/$(SHIM)
 unit: shim test-packages bin/nginx ## the tests of all packages, under the race detector; needs root
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags seccomp -timeout 15m $(UNITS)
 	$(GO_TEST) -run $(WITHOUT_RACE)
-	$(GO_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image ./agent/devices
+	$(GO_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image ./agent/devices ./agent/volume/sized
 	go -C packaging/tools test .
 
 # The test runs in a network namespace, so that the browser reaches nothing but loopback.

@@ -85,11 +85,12 @@ const (
 )
 
 // These list the points of a disk image in their order. Only the copy of a volume in use comes to DiskImageFrozen.
+// DiskImageBound and DiskImageUnbound are steps of a pod.
 var (
 	DiskImageMaking     = []Point{DiskImageNoted, DiskImageAllocated, DiskImageFilled, DiskImageMade}
 	DiskImageCopying    = []Point{DiskImageNoted, DiskImageAllocated, DiskImageFrozen, DiskImageFilled, DiskImageMade}
-	DiskImageMounting   = []Point{DiskImageUseNoted, DiskImageAttached, DiskImageMounted, DiskImageBound}
+	DiskImageMounting   = []Point{DiskImageUseNoted, DiskImageAttached, DiskImageMounted}
 	DiskImageGrowing    = []Point{DiskImageExtended, DiskImageGrown}
-	DiskImageUnmounting = []Point{DiskImageUnbound, DiskImageUnmounted, DiskImageDetached}
+	DiskImageUnmounting = []Point{DiskImageUnmounted, DiskImageDetached}
 	DiskImageRemoving   = []Point{DiskImageRemoved}
 )
