@@ -36,7 +36,8 @@ func (s *Spec) Replace(node, to, secret string) bool {
 }
 
 // NextID returns the ID for a new copy.
-func (s *Spec) NextID() (id int64) {
+func (s *Spec) NextID() int64 {
+	id := s.LastMove
 	for _, c := range s.Copies {
 		id = max(id, c.ID)
 	}
@@ -72,6 +73,7 @@ func (s *Spec) Join(node string) bool {
 		return false
 	}
 	own.State, peer.State, s.Mirror.Restored = Joining, Current, false
+	s.Mirror.Counter++
 	return true
 }
 

@@ -12,7 +12,8 @@ func (s *Spec) BeginMove(to string) bool {
 	if s.Mirror != nil || len(s.Copies) != 1 || s.Copies[0].State != Current || s.On(to) != nil {
 		return false
 	}
-	s.Copies = append(s.Copies, Copy{Node: to, ID: s.NextID(), State: Joining})
+	s.LastMove = s.NextID()
+	s.Copies = append(s.Copies, Copy{Node: to, ID: s.LastMove, State: Joining})
 	return true
 }
 

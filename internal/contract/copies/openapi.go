@@ -43,6 +43,7 @@ func (Spec) SwaggerDoc() map[string]string {
 		"mayPause": "Whether the writes to the source may wait while it is copied.",
 		"snapshot": "Whether this is a volume snapshot.",
 		"copies":   "The disk images, at most one on each node.",
+		"lastMove": "The ID of the copy that the last move has made.",
 		"mirror":   "The state of a replicated volume.",
 	}
 }

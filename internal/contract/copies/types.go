@@ -47,6 +47,8 @@ type Spec struct {
 	Snapshot bool `json:"snapshot,omitempty"`
 	// Copies has at most one copy for each node.
 	Copies []Copy `json:"copies,omitempty"`
+	// LastMove is the ID of the last move's target. It outlives a cancelled move, so that no ID is used twice.
+	LastMove int64 `json:"lastMove,omitempty"`
 	// Mirror is nil unless the volume is replicated.
 	Mirror *Mirror `json:"mirror,omitempty"`
 }
@@ -91,7 +93,7 @@ type Mirror struct {
 	Primary string `json:"primary"`
 	// InUse is set by the primary's agent before it opens the volume, and cleared after it has closed the volume.
 	InUse bool `json:"inUse,omitempty"`
-	// Counter grows whenever the primary declares its peer Stale, so that this write always changes the revision.
+	// Counter grows with each write that the kernel waits for, so that a repeated one changes the revision too.
 	Counter int64 `json:"counter,omitempty"`
 	// Port is the TCP port on both nodes, and the minor number of the DRBD device. It is unique in the cluster.
 	Port int32 `json:"port"`
