@@ -18,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/ports"
 )
 
 // The indexes of VolumeCopies.
@@ -27,9 +28,6 @@ const (
 	// BySource finds the records that are still being copied from the named record.
 	BySource = "source"
 )
-
-// FirstMirrorPort and LastMirrorPort bound the ports of replicated volumes.
-const FirstMirrorPort, LastMirrorPort = 17000, 19999
 
 const mirrorSecretBytes = 16
 
@@ -133,7 +131,7 @@ func validateCopy(c *copies.Copy, earlier []copies.Copy, path *field.Path) field
 // validateMirror lets a deleted record lose its copies.
 func validateMirror(spec *copies.Spec, deleted bool, path *field.Path) field.ErrorList {
 	m := spec.Mirror
-	errs := invalid(path.Child("port"), m.Port, validation.IsInRange(int(m.Port), FirstMirrorPort, LastMirrorPort))
+	errs := invalid(path.Child("port"), m.Port, validation.IsInRange(int(m.Port), ports.FirstMirror, ports.LastMirror))
 	if secret, err := hex.DecodeString(m.Secret); err != nil || len(secret) != mirrorSecretBytes {
 		errs = append(errs, field.Invalid(path.Child("secret"), field.OmitValueType{}, fmt.Sprintf("must be %d hex digits", 2*mirrorSecretBytes)))
 	}

@@ -12,6 +12,8 @@ const (
 	VXLAN = 4789
 	// WireGuard is the UDP port of encrypted pod traffic. It avoids the usual 51820, which an administrator's VPN may use.
 	WireGuard = 51872
+	// FirstMirror and LastMirror bound the TCP ports of replicated volumes. Both belong to the range.
+	FirstMirror, LastMirror = 17000, 19999
 )
 
 // Ports for clients and pods.

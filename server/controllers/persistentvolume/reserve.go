@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/kinds"
@@ -20,11 +21,11 @@ var reservation = fsm.Key{Resource: copies.Store}
 
 // reserve serves the claims that wait for room: the growing volumes, and then the new claims by age.
 func (p provisioner) reserve() {
-	room, ports := volumeutil.NewRoom(p.view), mirrorPorts{used: map[int32]bool{}, next: kinds.FirstMirrorPort}
+	room, free := volumeutil.NewRoom(p.view), mirrorPorts{used: map[int32]bool{}, next: ports.FirstMirror}
 	for o := range p.view.List(copies.Store, "") {
 		record := o.Value.(*copies.VolumeCopies)
 		if m := record.Spec.Mirror; m != nil {
-			ports.used[m.Port] = true
+			free.used[m.Port] = true
 		}
 		if c := boundClaim(p.view, record.Name); c != nil {
 			if grown := p.grown(room, c, record); grown != nil {
@@ -35,7 +36,7 @@ func (p provisioner) reserve() {
 	}
 	waiting := p.waiting()
 	for _, c := range waiting {
-		p.createRecord(room, &ports, c)
+		p.createRecord(room, &free, c)
 	}
 	p.plan.Refused = func(v fsm.View, err error) (after controllers.Plan) { // such as while a server is too old for the kind
 		for _, c := range waiting {
@@ -65,15 +66,15 @@ func (p provisioner) waiting() (claims []*corev1.PersistentVolumeClaim) {
 	return claims
 }
 
-func (p provisioner) createRecord(room *volumeutil.Room, ports *mirrorPorts, c *corev1.PersistentVolumeClaim) {
+func (p provisioner) createRecord(room *volumeutil.Room, free *mirrorPorts, c *corev1.PersistentVolumeClaim) {
 	order, node := p.order(room, c, volumeutil.Class(p.view, volumeutil.ClassName(c)))
 	if order == nil {
 		return
 	}
 	spec := order.Place(room, node)
 	if spec.Mirror != nil {
-		if spec.Mirror.Port = ports.take(); spec.Mirror.Port > kinds.LastMirrorPort {
-			p.refuse(c, fmt.Sprintf("all ports from %d to %d belong to replicated volumes; delete such a volume", kinds.FirstMirrorPort, kinds.LastMirrorPort))
+		if spec.Mirror.Port = free.take(); spec.Mirror.Port > ports.LastMirror {
+			p.refuse(c, fmt.Sprintf("all ports from %d to %d belong to replicated volumes; delete such a volume", ports.FirstMirror, ports.LastMirror))
 			p.plan.At(p.now.Add(nodePause))
 			return
 		}
