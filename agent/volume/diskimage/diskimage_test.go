@@ -66,7 +66,7 @@ func TestAKilledProcessLeavesNothingFrozen(t *testing.T) {
 
 func TestExt4HasOnlyThePinnedFeatures(t *testing.T) {
 	_, image := mounted(t)
-	text, err := output("dumpe2fs", "-h", image)
+	text, err := Output("dumpe2fs", "-h", image)
 	testkit.Must(t, err)
 	_, text, _ = strings.Cut(text, "Filesystem features:")
 	text, _, _ = strings.Cut(strings.Replace(text, "needs_recovery", "", 1), "\n")

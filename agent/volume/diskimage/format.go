@@ -34,14 +34,14 @@ func Format(path, fsType string) error {
 		return err
 	}
 	if fsType == XFS {
-		usage, _ := output("mkfs.xfs") // it fails for lack of a device
-		return run("mkfs.xfs", append(knownFeatures(usage), "-q", "-f", "-K", "-b", "size=4096", "-s", "size=512", path)...)
+		usage, _ := Output("mkfs.xfs") // it fails for lack of a device
+		return Run("mkfs.xfs", append(knownFeatures(usage), "-q", "-f", "-K", "-b", "size=4096", "-s", "size=512", path)...)
 	}
 	extended := "nodiscard"
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		extended += ",lazy_itable_init=0" // zeroing a file writes no data, and spares the kernel that work
 	}
-	return run("mkfs.ext4", "-q", "-F", "-b", "4096", "-I", "256", "-i", "16384", "-m", "0", "-e", "remount-ro",
+	return Run("mkfs.ext4", "-q", "-F", "-b", "4096", "-I", "256", "-i", "16384", "-m", "0", "-e", "remount-ro",
 		"-O", ext4Features, "-E", extended, path)
 }
 

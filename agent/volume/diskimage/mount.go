@@ -85,7 +85,7 @@ func checkExt4(device, flags string) error {
 		return err
 	}
 	const repaired, damaged = 3, 4 // the last exit code of a repair, and that of errors that are left
-	err := run("e2fsck", flags, device)
+	err := Run("e2fsck", flags, device)
 	switch exit, ok := errors.AsType[*exec.ExitError](err); {
 	case ok && exit.ExitCode() > 0 && exit.ExitCode() <= repaired:
 		return nil
@@ -108,12 +108,12 @@ func Grow(device, dir, fsType string) error {
 		return err
 	}
 	if fsType == XFS {
-		return run("xfs_growfs", "-d", dir)
+		return Run("xfs_growfs", "-d", dir)
 	}
 	if !GrowsMounted(fsType) {
 		if err := checkExt4(device, "-fp"); err != nil {
 			return err
 		}
 	}
-	return run("resize2fs", device)
+	return Run("resize2fs", device)
 }

@@ -20,9 +20,9 @@ func need(pkg string, programs ...string) error {
 	return nil
 }
 
-// run returns the end of a failed program's output in its error.
-func run(program string, args ...string) error {
-	text, err := output(program, args...)
+// Run returns the end of a failed program's output in its error.
+func Run(program string, args ...string) error {
+	text, err := Output(program, args...)
 	if err == nil {
 		return nil
 	}
@@ -31,8 +31,8 @@ func run(program string, args ...string) error {
 	return fmt.Errorf("%s: %w: %s", program, err, strings.ToValidUTF8(text[max(0, len(text)-400):], ""))
 }
 
-// output gives the program its own session, and a file instead of a pipe. So no signal ends it together with the agent.
-func output(program string, args ...string) (string, error) {
+// Output gives the program its own session, and a file instead of a pipe. So no signal ends it together with the agent.
+func Output(program string, args ...string) (string, error) {
 	fd, err := unix.MemfdCreate(program, unix.MFD_CLOEXEC)
 	if err != nil {
 		return "", err
