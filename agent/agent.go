@@ -72,7 +72,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	if err := loadStaticPods(cfg, desired.static); err != nil {
 		return err
 	}
-	drivers, err := newDrivers(cfg, cluster, desired)
+	drivers, err := newDrivers(cfg, cluster, desired, mirrorAddress(cfg, self, registered))
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"net/netip"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/devices"
@@ -17,7 +19,7 @@ type drivers struct {
 }
 
 // newDrivers reads what an earlier agent has given to pods. It connects to nothing before start.
-func newDrivers(cfg *Config, cluster *cluster, desired *desired) (*drivers, error) {
+func newDrivers(cfg *Config, cluster *cluster, desired *desired, mirrorAddress netip.Addr) (*drivers, error) {
 	devs, err := devices.Open(devices.Config{Node: cfg.Name, DataDir: cfg.DataDir, Paths: cfg.paths, API: cluster.api, Log: cfg.Log,
 		Pods:    func() ([]*corev1.Pod, bool) { known := isClosed(desired.synced); return desired.Pods(), known },
 		Changed: raise(cluster.wake.devices, cluster.wake.nodeStatus),
@@ -27,7 +29,7 @@ func newDrivers(cfg *Config, cluster *cluster, desired *desired) (*drivers, erro
 	}
 	volumes := csi.Open(csi.Config{Name: cfg.Name, Paths: cfg.paths, API: cluster.api, Cached: cluster.ownNode, Event: cluster.events.Record,
 		Log: cfg.Log})
-	images, err := newSizedVolumes(cfg, cluster)
+	images, err := newSizedVolumes(cfg, cluster, mirrorAddress)
 	if err != nil {
 		return nil, err
 	}

@@ -3,12 +3,15 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"net/netip"
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/eviction"
+	"github.com/holt-project/holt/agent/volume/drbd"
+	"github.com/holt-project/holt/agent/volume/mirror"
 	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
@@ -17,35 +20,57 @@ import (
 // sizedVolumes are the volumes that are disk images, with the watch of their records.
 type sizedVolumes struct {
 	*sized.Manager
+	mirror  *mirror.Manager
 	records *client.Cache[copies.VolumeCopies, *copies.VolumeCopies]
 	// kill is set with the pod manager, before start.
 	kill func(types.UID) error
 }
 
-func newSizedVolumes(cfg *Config, cluster *cluster) (s *sizedVolumes, err error) {
+func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *sizedVolumes, err error) {
 	s = &sizedVolumes{records: client.NewCache[copies.VolumeCopies](cluster.api, copies.Resource, copies.NodeField+"="+cfg.Name, func() {}, cfg.Log)}
 	s.records.Optional = true
+	s.mirror, err = mirror.Open(mirror.Config{Node: cfg.Name, Address: address, Dir: filepath.Join(cfg.RunDir, "drbd", "devices"),
+		Engine: &drbd.Engine{Handler: cfg.data(drbd.HandlerName), CallDir: filepath.Join(cfg.RunDir, "drbd", "calls")},
+		API:    recordsAPI{cluster.api, cfg.Name}, Log: cfg.Log})
+	if err != nil {
+		return nil, err
+	}
 	thresholds, _ := cfg.Eviction.Thresholds() // validate has checked them
 	s.Manager, err = sized.Open(sized.Config{
 		Node: cfg.Name, Dir: cfg.data(copies.Folder), MountDir: filepath.Join(cfg.RunDir, copies.Folder),
 		API: recordsAPI{cluster.api, cfg.Name}, Synced: s.records.Synced(), Cached: cluster.ownNode, Event: cluster.events.Record, Log: cfg.Log,
 		Headroom: func(capacity int64) int64 { return eviction.DiskHeadroom(thresholds, capacity) },
 		Kill:     func(pod types.UID) error { return s.kill(pod) },
+		Mirror:   s.mirror, NoReplicated: func() string {
+			if err := drbd.Check(); err != nil {
+				return err.Error()
+			}
+			return ""
+		},
 	})
 	if err != nil {
 		return nil, err
 	}
 	s.records.Observe(s.Observe)
-	cluster.transfers.Images = s.Manager
+	cluster.transfers.Images, s.mirror.Images = s.Manager, s.Manager
 	return s, nil
 }
 
 func (s *sizedVolumes) start(t *tasks) {
 	t.start(s.records.Run)
 	t.start(s.Run)
+	t.start(s.mirror.Run)
 }
 
-// recordsAPI implements sized.API.
+// mirrorAddress is where the copies of replicated volumes listen. WireGuard carries only the addresses of the pod range.
+func mirrorAddress(cfg *Config, self member, registered registration) netip.Addr {
+	if cfg.WireGuard {
+		return registered.subnets[0].Addr()
+	}
+	return self.ips[0]
+}
+
+// recordsAPI implements sized.API and mirror.API.
 type recordsAPI struct {
 	client *client.Client
 	node   string

@@ -38,7 +38,7 @@ func (v *volume) run(ctx context.Context) {
 		synced := v.m.synced() // before the record is read
 		step, cancel := context.WithCancel(ctx)
 		v.locked(func() { record, v.cancelStep = v.record, cancel })
-		v.dropIfLost(step, record)
+		v.dropIfLost(step, record, synced)
 		waiting, err := inTurn(step, v, func() (bool, error) {
 			err := v.step(step, record, synced)
 			return v.retryOpen(step, record), err
@@ -74,13 +74,16 @@ func (m *Manager) synced() bool {
 }
 
 // dropIfLost frees a replicated volume that the cluster has replaced while it was in use here. Its device is frozen, so this takes no turn.
-func (v *volume) dropIfLost(ctx context.Context, record *copies.VolumeCopies) {
-	own := v.m.own(record)
-	if own == nil || record.Spec.Mirror == nil || v.m.cfg.Mirror == nil || own.State == copies.Current || !v.m.Used(v.name) ||
-		own.Size > 0 && !v.m.obsolete(record) {
-		return
+func (v *volume) dropIfLost(ctx context.Context, record *copies.VolumeCopies, synced bool) {
+	var err error
+	switch own := v.m.own(record); {
+	case v.m.cfg.Mirror == nil || !v.m.Used(v.name):
+	case own == nil && synced: // Drop kills the pods only if they are frozen
+		err = v.m.cfg.Mirror.Drop(ctx, v.name)
+	case own != nil && record.Spec.Mirror != nil && own.State != copies.Current && (own.Size == 0 || v.m.obsolete(record)):
+		err = errors.Join(v.m.Abort(v.name), v.m.cfg.Mirror.Drop(ctx, v.name))
 	}
-	if err := errors.Join(v.m.Abort(v.name), v.m.cfg.Mirror.Drop(ctx, v.name)); err != nil {
+	if err != nil {
 		v.m.cfg.Log.Info("a replaced copy is still in use", "volume", v.name, "error", err)
 	}
 }
