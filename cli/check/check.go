@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holt-project/holt/agent/volume/drbd"
 	"github.com/holt-project/holt/cli/machine"
 )
 
@@ -71,6 +72,7 @@ var topics = []struct {
 	{"folders", true, nodeFolders, "drivers and log collectors find theirs"},
 	{"sized", true, sizedVolumes, "has loop devices and e2fsprogs"},
 	{"xfs", true, optional(checkXFS), "has xfsprogs, for volumes with fsType xfs"},
+	{"replicated", true, optional(drbd.Check), "has DRBD 8.4 and drbd-utils"},
 	{"network", false, routes, "no conflict of addresses or routes"},
 	{"latency", false, latency, "no open connection to a server is slow"},
 	{"ports", false, freePorts, "no other program has Holt's ports"},

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/shutdown"
+	"github.com/holt-project/holt/agent/volume/drbd"
 	"github.com/holt-project/holt/cli/machine"
 )
 
@@ -109,6 +110,12 @@ func planPods(p *plan, r machine.Role) error {
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
 		groups, err := podGroups(r, parents)
+		for _, g := range groups {
+			err = errors.Join(err, g.SendKill())
+		}
+		if err == nil {
+			err = drbd.AbandonFrozen(r.Path(""))
+		}
 		for _, g := range groups {
 			err = errors.Join(err, g.Kill(ctx), g.Remove(ctx))
 		}

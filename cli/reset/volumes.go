@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/volume/drbd"
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
@@ -59,6 +60,9 @@ func planThaw(p *plan, r machine.Role) {
 func (f folder) detachDiskImages() error {
 	if !slices.Contains(f.content, diskImagePattern) {
 		return nil
+	}
+	if err := drbd.Uninstall(f.dir); err != nil {
+		return err
 	}
 	return loop.DetachBelow(filepath.Join(f.dir, diskImages))
 }
