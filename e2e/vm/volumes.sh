@@ -73,10 +73,8 @@ step_clean() {
 	remove_volumes
 }
 
-step_contract() {
-	say 'the contract tests are not written yet'
-	return 1
-}
+# The tests of what the rules assume of DRBD run against the kernel.
+step_contract() { on 1 'cat >mirror.test; chmod +x mirror.test; ./mirror.test -test.run Contract -test.v -drbd' <bin/mirror.test; }
 
 step_check() {
 	prints 'replicated' on 1 'holt check || true' # the ports are in use

@@ -9,8 +9,7 @@ export PGUSER=postgres PGCONNECT_TIMEOUT=10
 start_postgres() {
 	local n
 	for n in 1 2; do
-		on "$n" 'test -e postgres.tar' || on "$n" 'cat >postgres.tar; sync' <bin/postgres.tar
-		on "$n" 'holt image import postgres.tar; sync'
+		on "$n" 'cd bin/images; test -e postgres.tar || { cat >postgres.tar; sync; holt image import postgres.tar; }' <bin/postgres.tar
 	done
 	name=postgres-$1
 	create postgres "NAME=$name" "CLASS=$1" "PORT=$2"

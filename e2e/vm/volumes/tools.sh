@@ -60,7 +60,7 @@ join() {
 		eventually on "$n" true
 		tar -c bin/{holt,ledger,images/toolbox.tar} -C "$work/server" agent-token | on "$n" 'tar -x
 			bin/holt install --join https://10.0.0.1:6443 --token-file agent-token
-			holt image import bin/images/toolbox.tar; sync' &
+			echo "import-dir: /root/bin/images" >>/etc/holt/agent.yaml; sync; systemctl restart holt@agent' &
 		pids+=($!)
 	done
 	for n in "${pids[@]}"; do wait "$n"; done
@@ -157,8 +157,8 @@ explain() { holt "$@" 2>&1 || true; } # the exit code tells of problems
 # The machine's shell finds the pod's folder of the volume with this.
 pod_folder() { echo "\$(findmnt -ln -o TARGET | grep -m1 'pods/.*$volume')"; }
 
-# The machine's shell finds the disk image with this. It is the volume's largest file.
-image_file() { echo "\$(find /var/lib/holt/agent -type f -path '*$volume*' -size +30M | head -n1)"; }
+# The machine's shell finds the disk image with this.
+image_file() { echo "\$(find /var/lib/holt/agent -type f -path '*$volume*' -name image | head -n1)"; }
 
 # dirty N MB writes random data into the volume on a machine.
 dirty() { on "$1" "dd if=/dev/urandom of=$(pod_folder)/ballast bs=1M count=$2 conv=fsync,notrunc"; }
