@@ -229,6 +229,31 @@ func (s *Schema) fromBackup(k Key, raw []byte) ([]byte, error) {
 	return raw, nil
 }
 
+// TreatAsBackup rewrites the objects as a restore does, for a state that may lack committed entries. The change is in no log
+// entry, so only the last server of a cluster may make it, before it writes a snapshot.
+func (s *Store) TreatAsBackup() error {
+	now := s.state.Load()
+	t := now.txn(s.schema, s.cache, now.index)
+	for old := range walk(now.objects, nil) {
+		raw, err := s.schema.fromBackup(old.Key, old.Raw)
+		if err != nil {
+			return err
+		}
+		if bytes.Equal(raw, old.Raw) {
+			continue
+		}
+		t.revision++
+		o, err := t.object(old.Key, raw, t.revision)
+		if err != nil {
+			return err
+		}
+		t.put(old, o)
+	}
+	next, _ := t.commit()
+	s.reset(next)
+	return nil
+}
+
 // Staged returns the ID of the restore whose snapshot is staged, or "".
 func (v View) Staged() string {
 	if v.s.staged == nil {

@@ -36,12 +36,14 @@ const patience = 60 * time.Second
 func newStore(extraKinds ...string) *fsm.Store {
 	var resources []fsm.Resource
 	for _, name := range append([]string{"configmaps"}, extraKinds...) {
-		resources = append(resources, fsm.Resource{Name: name, Decode: func(raw []byte) (fsm.Value, error) {
-			cm := &corev1.ConfigMap{}
-			return cm, cm.Unmarshal(raw)
-		}})
+		resources = append(resources, fsm.Resource{Name: name, Decode: decodeConfigMap})
 	}
 	return fsm.New(fsm.NewSchema(nil, resources...), 0)
+}
+
+func decodeConfigMap(raw []byte) (fsm.Value, error) {
+	cm := &corev1.ConfigMap{}
+	return cm, cm.Unmarshal(raw)
 }
 
 func configMap(t testing.TB, name, value string) []byte {

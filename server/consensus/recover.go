@@ -142,7 +142,7 @@ func (s *Survivor) member() (Member, error) {
 //
 // Every entry of the log is kept, though nobody can say any more which of the last ones were committed: dropping one
 // could lose a write that was acknowledged, keeping one can at most carry out a write whose outcome was never told.
-// What a majority had acknowledged and this server had not received yet is lost.
+// What a majority had acknowledged and this server had not received yet is lost. So the objects count as those of a backup.
 //
 // The server gets a new ID and begins a new lineage. So the others, and all that were ever removed, can
 // neither vote with it nor send it entries, and are refused when they want to join with their old data: an index and a
@@ -156,7 +156,10 @@ func (s *Survivor) Recover(store *fsm.Store) (err error) {
 	next := &serverID{id: raftID(s.cfg.Name, randomNumber()), stable: s.storage.Stable, adopting: newTurn()}
 	alone := raft.Configuration{Servers: []raft.Server{{ID: next.id, Address: raft.ServerAddress(me.Address)}}}
 	var failed error
-	m := &machine{store: store, digests: &digests{}, fatal: func(err error) { failed = err }, stop: closedChannel()}
+	var m raft.FSM = &machine{store: store, digests: &digests{}, fatal: func(err error) { failed = err }, stop: closedChannel()}
+	if len(s.Members) > 1 {
+		m = lagging{m, store}
+	}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(me.Address))
 	defer func() { err = errors.Join(err, trans.Close()) }()
 	conf := s.cfg.raft(next.id, newHCLog(context.Background(), s.cfg.Log))
@@ -173,6 +176,20 @@ func (s *Survivor) Recover(store *fsm.Store) (err error) {
 		return err
 	}
 	return s.storage.Stable.Set(keyLineage, []byte(randomNumber()))
+}
+
+// lagging is the state of a server whose log may lack committed entries.
+type lagging struct {
+	raft.FSM
+	store *fsm.Store
+}
+
+// Snapshot implements raft.FSM. A recovery calls it once, after the last entry.
+func (l lagging) Snapshot() (raft.FSMSnapshot, error) {
+	if err := l.store.TreatAsBackup(); err != nil {
+		return nil, err
+	}
+	return l.FSM.Snapshot()
 }
 
 // newest shows the newest snapshot only: where that cannot be read, the library would take an older one, and lose what

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/consensus"
 )
 
@@ -43,6 +44,32 @@ func TestRecover(t *testing.T) {
 			t.Error("the recovered server is the old one to raft")
 		}
 		theOthersStayOut(t, c, left)
+	}
+}
+
+func TestARecoveredStateCountsAsABackupUnlessTheServerWasAlone(t *testing.T) {
+	t.Parallel()
+	for servers, want := range map[int]string{1: "1", 2: "doubted"} {
+		c := newCluster(t, servers, nil)
+		c.write(create(t, "x", "1"))
+		c.sameDigest()
+		for _, s := range c.servers {
+			c.kill(s)
+		}
+		left := c.servers[0]
+		s, err := survivor(c, left)
+		if err != nil {
+			t.Fatal(err)
+		}
+		store := fsm.New(fsm.NewSchema(nil, fsm.Resource{Name: "configmaps", Decode: decodeConfigMap,
+			FromBackup: func([]byte) ([]byte, error) { return configMap(t, "x", "doubted"), nil }}), 0)
+		if err := errors.Join(s.Recover(store), s.Close()); err != nil {
+			t.Fatal(err)
+		}
+		c.start(left)
+		if c.write(create(t, "after", "1")); value(left.store, "x") != want {
+			t.Errorf("of %d servers: got %q, want %q", servers, value(left.store, "x"), want)
+		}
 	}
 }
 
