@@ -27,7 +27,7 @@ func usersOf(v fsm.View, name corev1.UniqueVolumeName) (users []user) {
 		if volumeutil.IsDiskImage(pv) {
 			continue
 		}
-		claim := boundClaim(v, pv)
+		claim := volumeutil.BoundClaim(v, pv)
 		if driver := volumeutil.Driver(v, pv.Spec.CSI.Driver); claim == nil || driver != nil && !ptr.Deref(driver.Spec.AttachRequired, true) {
 			continue
 		}
@@ -39,18 +39,6 @@ func usersOf(v fsm.View, name corev1.UniqueVolumeName) (users []user) {
 	}
 	slices.SortStableFunc(users, func(a, b user) int { return a.pod.CreationTimestamp.Compare(b.pod.CreationTimestamp.Time) })
 	return users
-}
-
-// boundClaim returns the volume's claim if both name each other, or nil.
-func boundClaim(v fsm.View, pv *corev1.PersistentVolume) *corev1.PersistentVolumeClaim {
-	ref := pv.Spec.ClaimRef
-	if ref == nil {
-		return nil
-	}
-	if c := volumeutil.Claim(v, ref.Namespace, ref.Name); c != nil && c.UID == ref.UID && c.Spec.VolumeName == pv.Name {
-		return c
-	}
-	return nil
 }
 
 func (u user) node() string { return u.pod.Spec.NodeName }

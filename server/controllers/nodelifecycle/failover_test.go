@@ -209,6 +209,21 @@ func TestAPodLeavesALostNodeWhenItsOtherCopyTakesPods(t *testing.T) {
 	}
 }
 
+func TestAPodLeavesALostNodeForACopyThatWasToMove(t *testing.T) {
+	moving := func(c *ct.Cluster, _ *corev1.Pod) {
+		record := ct.Get[*copies.VolumeCopies](c, "pv")
+		record.Spec.On("n2").MoveTo = "n3"
+		c.Put(record)
+	}
+	w := with(t, twoNodes, replica, diskImage(copies.Current), moving, admitted)
+	w.loseNode()
+	w.settle()
+	w.Now = w.Now.Add(20 * time.Second)
+	if w.settle(); !w.evicted() {
+		t.Error("the pod stays")
+	}
+}
+
 // The first node of a cluster binds only the pods that would not fit a second node of its kind.
 func TestClusterOfOneNode(t *testing.T) {
 	if !with(t, []string{"n1"}, stateful, selecting(corev1.LabelOSStable, "linux")).fenced() {

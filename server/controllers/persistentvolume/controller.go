@@ -8,6 +8,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/kinds"
@@ -112,15 +113,19 @@ func ofPod(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// ofNode returns what waits for a node that is gone: its folders and records, and claims that have selected it.
-func ofNode(v fsm.View, o *fsm.Object) []fsm.Key {
-	if _, exists := v.Get(o.Key); exists {
-		return nil
+// ofNode returns the records of a node that is not Ready. For a node that is gone, it adds its folders, and the claims that may
+// have selected it.
+func ofNode(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+	node := volumeutil.Node(v, o.Name)
+	if node == nil || !podrules.NodeReady(node) {
+		for record := range v.ByIndex(copies.Store, kinds.ByCopy, o.Name) {
+			keys = append(keys, ofRecord(v, record)...)
+		}
 	}
-	keys := unbound(v)
-	for record := range v.ByIndex(copies.Store, kinds.ByCopy, o.Name) {
-		keys = append(keys, record.Key)
+	if node != nil {
+		return keys
 	}
+	keys = append(keys, unbound(v)...)
 	for pv := range volumeutil.All(v) {
 		if localvolume.NodeOf(pv) == o.Name {
 			keys = append(keys, fsm.Key{Resource: volumeutil.Volumes, Name: pv.Name})

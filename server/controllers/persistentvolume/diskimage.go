@@ -19,7 +19,7 @@ func (p provisioner) provisionImage(c *corev1.PersistentVolumeClaim, class *stor
 		if order, _ := p.order(volumeutil.NewRoom(p.view), c, class); order != nil {
 			p.plan.Next = append(p.plan.Next, reservation)
 		}
-	case record.DeletionTimestamp != nil: // its removal wakes the claim
+	case record.DeletionTimestamp != nil, stranded(p.view, record) && volumeutil.Has(record, pendingClaim): // its removal wakes the claim
 	case record.Spec.Source != "" && record.Spec.Capacity == 0: // users take Bound for the end of the copying
 		p.events.tellClaim(c, corev1.EventTypeNormal, "Provisioning", "Copying the data source "+record.Spec.Source)
 		p.tellProblems(c, record, "ProvisioningFailed")
@@ -62,8 +62,11 @@ func (p provisioner) foresee(c *corev1.PersistentVolumeClaim) {
 	}
 	if volumeutil.Record(p.view, volumeutil.VolumeName(c)) != nil { // it has lost its selected node
 		p.provisionImage(c, class)
-	} else if volumeutil.Best(c, volumeutil.All(p.view), false) == nil {
-		p.order(volumeutil.NewRoom(p.view), c, class)
+		return
+	}
+	room := volumeutil.NewRoom(p.view)
+	if order, err := volumeutil.OrderOf(p.view, c, class); (err != nil || !order.Fits(room)) && volumeutil.Best(c, volumeutil.All(p.view), false) == nil {
+		p.order(room, c, class)
 	}
 }
 

@@ -312,3 +312,82 @@ func TestACloneKeepsItsSourceUntilItIsCopied(t *testing.T) {
 		t.Errorf("after the copying the state is %s", f.state())
 	}
 }
+
+func TestADeletionSaysWhatItWaitsFor(t *testing.T) {
+	f := imageFixture(t, "a", "b")
+	id := f.provisioned("c", "1Gi", "replicated", "a")
+	f.edit(id, format)
+	clone := f.provisioned("d", "1Gi", "sized", "a", cloneOf("c"))
+	f.Remove(ct.Get[*claim](f.Cluster, "c"))
+	f.settle()
+	f.told(id + " VolumeDelete: waiting until " + clone + " is copied from the volume")
+	f.edit(clone, format)
+	f.edit(id, func(s *copies.Spec) { s.Copies = s.Copies[1:] })
+	f.lose("b")
+	f.told(id + " VolumeDelete: waiting for node b")
+}
+
+func (f *fixture) lose(node string) {
+	ct.EditStatus(f.Cluster, node, func(n *corev1.Node) {
+		n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
+	})
+	f.settle()
+}
+
+func TestAGrowthSaysWhatItWaitsFor(t *testing.T) {
+	for class, want := range map[string]string{"sized": "node b is Joining", "replicated": "node b is not Ready"} {
+		f := imageFixture(t, "a", "b")
+		id := f.provisioned("c", "1Gi", class, "a")
+		f.edit(id, func(s *copies.Spec) { format(s); s.BeginMove("b") })
+		if class == "replicated" {
+			f.lose("b")
+		}
+		ct.Edit(f.Cluster, "c", func(c *claim) { c.Spec.Resources.Requests = sizeOf("2Gi") })
+		f.settle()
+		if !slices.ContainsFunc(f.events(), func(e string) bool { return strings.HasPrefix(e, "c Resizing") && strings.Contains(e, want) }) {
+			t.Errorf("%s: %q", class, f.events())
+		}
+	}
+}
+
+func TestANewVolumeBeginsAnewWithoutItsFirstNode(t *testing.T) {
+	for _, class := range []string{"sized", "replicated"} {
+		f := imageFixture(t, "a", "b")
+		f.Create(newClaim("c", "1Gi", ofClass(class), selected("a")))
+		for len(ct.List[*record](f.Cluster)) == 0 {
+			f.loop.Step()
+		}
+		f.Remove(ct.Get[*corev1.Node](f.Cluster, "a"))
+		f.settle()
+		for _, r := range ct.List[*record](f.Cluster) {
+			f.edit(r.Name, removeImages)
+		}
+		f.expect("c=Pending:")
+		f.wantRecords(0)
+	}
+}
+
+// planCost counts the allocations of a replicated claim's plan, among n nodes without DRBD and then n nodes with it.
+func planCost(t *testing.T, n int, mode storagev1.VolumeBindingMode, lacking string) float64 {
+	f := imageFixture(t)
+	for i := range 2 * n {
+		name := fmt.Sprintf("n%03d", i)
+		f.Create(nodeAt(f, name, "/data"))
+		f.offer(name, copies.Offer{Bytes: gib, NoReplicated: map[bool]string{true: lacking}[i < n]})
+	}
+	class := imageClass("k", "copies", "2")
+	class.VolumeBindingMode = &mode
+	f.Create(class, newClaim("c", "1Gi", ofClass("k")))
+	key := fsm.Key{Resource: volumeutil.Claims, Namespace: "default", Name: "c"}
+	return testing.AllocsPerRun(1, func() { f.loop.Plan(f.Store.View(), key, f.Now) })
+}
+
+func TestTheCostOfAClaimAmongManyNodes(t *testing.T) {
+	const now, later = storagev1.VolumeBindingImmediate, storagev1.VolumeBindingWaitForFirstConsumer
+	if few, many := planCost(t, 10, now, "no DRBD"), planCost(t, 60, now, "no DRBD"); many > 7*few {
+		t.Errorf("the choice among six times as many nodes makes %v allocations instead of %v", many, few)
+	}
+	if few, many := planCost(t, 2, later, ""), planCost(t, 20, later, ""); many > 2*few {
+		t.Errorf("a claim that waits for its pod reads all nodes: %v allocations instead of %v", many, few)
+	}
+}

@@ -39,6 +39,11 @@ func (p provisioner) grow(pv *corev1.PersistentVolume, c *corev1.PersistentVolum
 		return
 	}
 	spec, size := &record.Spec, storage(record.Spec.Request)
+	if c.Status.Capacity.Storage().Cmp(requestOf(c)) < 0 {
+		if verdict := spec.Health(volumeutil.NodesReady(p.view)); verdict.Health != copies.Healthy || spec.Arriving() != nil {
+			p.events.tellClaim(c, corev1.EventTypeWarning, "Resizing", "The volume cannot grow while "+verdict.Reason+". Next: "+verdict.Next)
+		}
+	}
 	if c.Status.Capacity.Storage().Value() >= spec.Request {
 		return
 	}

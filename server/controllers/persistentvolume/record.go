@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 )
 
@@ -41,11 +42,10 @@ func recordKey(name string) fsm.Key { return fsm.Key{Resource: copies.Store, Nam
 
 // record plans for the record of a volume or of a volume snapshot.
 func (b *binder) record(record *copies.VolumeCopies) {
-	hasNode := func(c copies.Copy) bool { return volumeutil.Node(b.view, c.Node) != nil }
 	claim, pending := pendingClaimKey(record)
 	switch pv := volumeutil.Volume(b.view, record.Name); {
 	case record.DeletionTimestamp != nil:
-		if !slices.ContainsFunc(record.Spec.Copies, hasNode) {
+		if !slices.ContainsFunc(record.Spec.Copies, func(c copies.Copy) bool { return volumeutil.Node(b.view, c.Node) != nil }) {
 			b.dropFinalizer(copies.Store, record)
 		}
 	case !pending:
@@ -55,21 +55,35 @@ func (b *binder) record(record *copies.VolumeCopies) {
 		b.plan.Update(copies.Store, next)
 	default:
 		c := volumeutil.Claim(b.view, claim.Namespace, claim.Name)
-		if c == nil || volumeutil.VolumeName(c) != record.Name || !slices.ContainsFunc(record.Spec.Copies, hasNode) {
+		if c == nil || volumeutil.VolumeName(c) != record.Name || stranded(b.view, record) {
 			b.plan.Delete(copies.Store, record)
 		}
 	}
+}
+
+// stranded reports whether no existing node has a Current copy.
+func stranded(v fsm.View, record *copies.VolumeCopies) bool {
+	return !slices.ContainsFunc(record.Spec.Copies, func(c copies.Copy) bool { return c.State == copies.Current && volumeutil.Node(v, c.Node) != nil })
 }
 
 // removeImage deletes the record of a released volume, and then the volume. A record stays while another is copied from it.
 func (b *binder) removeImage(pv *corev1.PersistentVolume) {
 	switch record := volumeutil.RecordOf(b.view, pv); {
 	case record != nil && record.DeletionTimestamp == nil:
-		if !volumeutil.IsSource(b.view, record.Name) {
+		if reader := volumeutil.CopiedTo(b.view, record.Name); reader != "" {
+			b.events.tell(volumeutil.Volumes, pv, corev1.EventTypeNormal, "VolumeDelete", "waiting until "+reader+" is copied from the volume")
+		} else {
 			b.plan.Delete(copies.Store, record)
 		}
 	case pv.DeletionTimestamp == nil:
 		b.plan.Delete(volumeutil.Volumes, pv)
+	case record != nil:
+		for _, c := range record.Spec.Copies {
+			if node := volumeutil.Node(b.view, c.Node); node != nil && !podrules.NodeReady(node) {
+				b.events.tell(volumeutil.Volumes, pv, corev1.EventTypeWarning, "VolumeDelete",
+					"waiting for node "+c.Node+" to remove its disk image; start the node, or delete it if it is gone")
+			}
+		}
 	}
 }
 

@@ -27,7 +27,8 @@ func (p provisioner) reserve() {
 		if m := record.Spec.Mirror; m != nil {
 			free.used[m.Port] = true
 		}
-		if c := boundClaim(p.view, record.Name); c != nil {
+		pv := volumeutil.Volume(p.view, record.Name)
+		if c := volumeutil.BoundClaim(p.view, pv); c != nil && volumeutil.RecordOf(p.view, pv) != nil {
 			if grown := p.grown(room, c, record); grown != nil {
 				room.Take(record.Name, &grown.Spec)
 				p.plan.Update(copies.Store, grown)
@@ -95,16 +96,4 @@ func (m *mirrorPorts) take() int32 {
 	}
 	m.used[m.next] = true
 	return m.next
-}
-
-// boundClaim returns the claim that is bound to the named volume of Holt's driver, or nil.
-func boundClaim(v fsm.View, name string) *corev1.PersistentVolumeClaim {
-	pv := volumeutil.Volume(v, name)
-	if pv == nil || pv.Spec.ClaimRef == nil || volumeutil.RecordOf(v, pv) == nil {
-		return nil
-	}
-	if c := volumeutil.Claim(v, pv.Spec.ClaimRef.Namespace, pv.Spec.ClaimRef.Name); c != nil && c.UID == pv.Spec.ClaimRef.UID && c.Spec.VolumeName == name {
-		return c
-	}
-	return nil
 }

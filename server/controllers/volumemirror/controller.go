@@ -22,8 +22,7 @@ const retryInterval = 10 * time.Second
 // New returns the controller for one term.
 func New() controllers.Controller {
 	all := map[string]*timers{}
-	var room *volumeutil.Room // the plans of one view share it, because all copies of a lost node are replaced at once
-	var revision uint64
+	var room volumeutil.SharedRoom // all copies of a lost node are replaced at once
 	return controllers.Controller{
 		Name:  name,
 		Begin: func() { clear(all) },
@@ -42,10 +41,7 @@ func New() controllers.Controller {
 			if all[key.Name] == nil {
 				all[key.Name] = &timers{}
 			}
-			if room == nil || revision != v.Revision() {
-				room, revision = volumeutil.NewRoom(v), v.Revision()
-			}
-			volume{view: v, room: room, now: now, plan: &p, timers: all[key.Name], record: o.Value.(*copies.VolumeCopies).DeepCopy()}.tend()
+			volume{view: v, room: room.In(v), now: now, plan: &p, timers: all[key.Name], record: o.Value.(*copies.VolumeCopies).DeepCopy()}.tend()
 			return p
 		},
 	}
@@ -74,8 +70,8 @@ func onNode(v fsm.View, node *fsm.Object) (keys []fsm.Key) {
 
 // timers are what the leader remembers of one volume. A new leader counts anew.
 type timers struct {
-	// unclaimed is since when the primary has the volume open without a pod.
-	unclaimed time.Time
+	// stalled is since when the primary has the volume open without a pod, or waits for its usable peer.
+	stalled time.Time
 	// replaced is when the leader last replaced a copy.
 	replaced time.Time
 }
@@ -124,12 +120,7 @@ func (v volume) usable(node string) bool { return v.record.Spec.Usable(node, v.r
 
 // claim returns the volume's claim, or nil.
 func (v volume) claim() *corev1.PersistentVolumeClaim {
-	if pv := volumeutil.Volume(v.view, v.record.Name); pv != nil && pv.Spec.ClaimRef != nil {
-		if c := volumeutil.Claim(v.view, pv.Spec.ClaimRef.Namespace, pv.Spec.ClaimRef.Name); c != nil && volumeutil.Reserves(pv, c) {
-			return c
-		}
-	}
-	return nil
+	return volumeutil.BoundClaim(v.view, volumeutil.Volume(v.view, v.record.Name))
 }
 
 // note addresses an Event to the claim, where users look for it. A volume without a claim gets it on its record.

@@ -1,7 +1,8 @@
 // Package volumemirror is the leader's part of replicated volumes. It names the primary, and replaces copies.
 //
 // The primary follows the pod. Without a pod it leaves a lost node, and a copy that has failed or is to move, because only
-// the primary's agent can declare a copy Stale. Only a Stale copy is replaced.
+// the primary's agent can declare a copy Stale. Only a Stale copy is replaced. The primary also leaves a copy that keeps Waiting
+// beside a usable peer.
 //
 // Invariants:
 //

@@ -1,6 +1,7 @@
 package volumemirror
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,15 +15,16 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// closeTimeout is how long a primary without pods may take to close the volume. Taking an open volume costs a resync.
-const closeTimeout = 15 * time.Second
+// stallTimeout is how long a primary may take to close a volume without pods, or to meet its peer after a reboot.
+// Taking the volume from such a primary costs a resync.
+const stallTimeout = 15 * time.Second
 
 // namePrimary makes the primary's peer the primary, if there is a reason and the primary can let go.
 func (v volume) namePrimary() bool {
 	s := &v.record.Spec
 	old, peer := s.On(s.Mirror.Primary), s.PeerOf(s.Mirror.Primary)
-	since := v.unclaimed
-	v.unclaimed = time.Time{}
+	since := v.stalled
+	v.stalled = time.Time{}
 	if old == nil || peer == nil || peer.State != copies.Current {
 		return false
 	}
@@ -30,7 +32,8 @@ func (v volume) namePrimary() bool {
 	wanted, kept := slices.ContainsFunc(v.podsOn(peer.Node), podutil.Active), slices.ContainsFunc(there, podutil.Active)
 	node := v.node(old.Node)
 	lost := node == nil || fence.Lost(node)
-	var why string
+	open := s.Mirror.InUse && !lost && old.State == copies.Current && !old.Waiting
+	why, patient := "", open
 	switch {
 	case old.State != copies.Current: // only a Current primary can confirm its peer
 		why = "the copy on node " + old.Node + " is " + string(old.State)
@@ -40,23 +43,22 @@ func (v volume) namePrimary() bool {
 		why = "node " + old.Node + " is lost"
 	case old.Failed:
 		why = "the copy on node " + old.Node + " has failed"
+	case wanted && !kept:
+		why = "a pod needs the volume there"
+	case old.Waiting:
+		why, patient = "the copy on node "+old.Node+" waits for its peer, and does not reach it", true
 	case kept:
 		return false
-	case wanted:
-		why = "a pod needs the volume there"
 	case mustLeave(old, peer):
 		why = "the copy on node " + old.Node + " is to move"
 	default:
 		return false
 	}
-	if s.Mirror.InUse && !lost && old.State == copies.Current {
-		if len(there) > 0 {
-			return false
-		}
-		if v.unclaimed = since; since.IsZero() {
-			v.unclaimed = v.now
-		}
-		if !v.reached(v.unclaimed.Add(closeTimeout)) {
+	if open && len(there) > 0 {
+		return false
+	}
+	if patient {
+		if v.stalled = cmp.Or(since, v.now); !v.reached(v.stalled.Add(stallTimeout)) {
 			return false
 		}
 	}

@@ -133,3 +133,17 @@ func TestAPodLeavesACopyThatFellBehind(t *testing.T) {
 	w.setReady("a", corev1.ConditionTrue)
 	w.wantEvicted("new", true)
 }
+
+func TestAPrimaryThatKeepsWaitingGivesWayToAUsablePeer(t *testing.T) {
+	w := newWorld(t)
+	w.addUser()
+	w.edit(func(s *copies.Spec) { s.On("a").Waiting = true })
+	w.want(onA)
+	w.pass(14 * time.Second)
+	w.want(onA)
+	w.pass(time.Second)
+	w.want(onB)
+	w.wantEvent("PrimaryChanged", "waits for its peer")
+	w.edit(func(s *copies.Spec) { s.FencePeer("b") })
+	w.wantEvicted("old", true)
+}

@@ -13,7 +13,6 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
-	"github.com/holt-project/holt/server/kinds"
 )
 
 // roomPause is the time after which a content looks again for room on its node.
@@ -104,15 +103,12 @@ func (p *planner) createRecord(c *content, name string) error {
 		return err
 	}
 	record.Spec.MayPause = record.Spec.MayPause || class.Parameters["mayPause"] == "true"
-	if refusal := volumeutil.NewRoom(p.view).Refusal(source.Node, &record.Spec); refusal != "" {
+	room := p.room.In(p.view)
+	if refusal := room.Refusal(source.Node, &record.Spec); refusal != "" {
 		p.At(p.now.Add(roomPause))
 		return fmt.Errorf("node %s %s; delete volumes or volume snapshots there, or move the volume", source.Node, refusal)
 	}
-	if p.reservedAt == p.view.Revision() && p.reservedBy != p.key { // this view lacks the other plan's record
-		p.At(p.now)
-		return nil
-	}
-	p.reservedAt, p.reservedBy = p.view.Revision(), p.key
+	room.Take(name, &record.Spec)
 	p.Create(copies.Store, record)
 	return nil
 }
@@ -130,9 +126,9 @@ func (p *planner) deleteContent(c *content, record *copies.VolumeCopies) {
 		p.removeFinalizers(p.key, contentFinalizer)
 		return
 	}
-	for o := range p.view.ByIndex(copies.Store, kinds.BySource, record.Name) {
-		p.watch(o.Key)
-		p.tell(corev1.EventTypeNormal, "SnapshotDeletePending", fmt.Sprintf("waiting until the volume %s is restored", o.Name))
+	if reader := volumeutil.CopiedTo(p.view, record.Name); reader != "" {
+		p.watch(fsm.Key{Resource: copies.Store, Name: reader})
+		p.tell(corev1.EventTypeNormal, "SnapshotDeletePending", fmt.Sprintf("waiting until the volume %s is restored", reader))
 		return
 	}
 	p.Delete(copies.Store, record.DeepCopy())

@@ -27,9 +27,9 @@ const (
 // controller has what plans remember.
 type controller struct {
 	readers readers
-	// reservedAt is the last revision on whose view a plan has reserved room, and reservedBy is that plan's key.
-	reservedAt uint64
-	reservedBy fsm.Key
+	// untaken has the volume snapshots that still need their claims, as the readers of these claims.
+	untaken readers
+	room    volumeutil.SharedRoom
 }
 
 // New returns the controller. Its keys are volume snapshots, contents, and the claims that have claimFinalizer.
@@ -38,9 +38,13 @@ func New() controllers.Controller {
 	readers := func(_ fsm.View, o *fsm.Object) []fsm.Key { return c.readers.of(o.Key) }
 	withSelf := func(_ fsm.View, o *fsm.Object) []fsm.Key { return append(c.readers.of(o.Key), o.Key) }
 	return controllers.Controller{
-		Name: name,
+		Name:  name,
+		Begin: func() { *c = controller{} },
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-			volumeutil.Snapshots:        withSelf,
+			volumeutil.Snapshots: func(v fsm.View, o *fsm.Object) []fsm.Key {
+				c.noteUntaken(v, o.Key)
+				return withSelf(v, o)
+			},
 			volumeutil.SnapshotContents: withSelf,
 			volumeutil.SnapshotClasses:  readers,
 			copies.Store:                readers,
@@ -94,19 +98,24 @@ func claimKey(namespace, name string) fsm.Key {
 	return fsm.Key{Resource: volumeutil.Claims, Namespace: namespace, Name: name}
 }
 
-// releaseClaim removes the finalizer from a claim of Holt's driver once all its volume snapshots are taken.
-func (p *planner) releaseClaim(claim *corev1.PersistentVolumeClaim) {
-	if p.driverOf(claim) != copies.Driver {
+// noteUntaken keeps controller.untaken current for one volume snapshot.
+func (c *controller) noteUntaken(v fsm.View, key fsm.Key) {
+	c.untaken.forget(key)
+	if o, ok := v.Get(key); !ok || o.Value.GetDeletionTimestamp() != nil || !slices.Contains(o.Value.GetFinalizers(), ownFinalizer) {
 		return
 	}
-	for o := range p.view.List(volumeutil.Snapshots, claim.Namespace) {
-		if o.Value.GetDeletionTimestamp() != nil || !slices.Contains(o.Value.GetFinalizers(), ownFinalizer) {
-			continue
-		}
-		if s := volumeutil.Decode[snapshot](p.view, o.Key); s != nil && claimOf(s) == claim.Name && (s.Status == nil || s.Status.CreationTime == nil) {
-			p.watch(o.Key)
-			return
-		}
+	if s := volumeutil.Decode[snapshot](v, key); s != nil && claimOf(s) != "" && (s.Status == nil || s.Status.CreationTime == nil) {
+		c.untaken.add(claimKey(key.Namespace, claimOf(s)), key)
 	}
-	p.removeFinalizers(p.key, claimFinalizer)
+}
+
+// releaseClaim removes the finalizer from a claim of Holt's driver once all its volume snapshots are taken.
+func (p *planner) releaseClaim(claim *corev1.PersistentVolumeClaim) {
+	untaken := p.untaken.of(p.key)
+	for _, key := range untaken {
+		p.watch(key)
+	}
+	if len(untaken) == 0 && p.driverOf(claim) == copies.Driver {
+		p.removeFinalizers(p.key, claimFinalizer)
+	}
 }

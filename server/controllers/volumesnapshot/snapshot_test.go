@@ -202,3 +202,33 @@ func TestACloneOfAReplicatedVolumeIsOnThePrimary(t *testing.T) {
 		t.Errorf("%+v, %v", source, err)
 	}
 }
+
+func TestTheSnapshotsOfOneMomentGetTheirRecordsInOneStep(t *testing.T) {
+	f := newFixture(t)
+	ct.Edit(f.Cluster, "a", func(n *corev1.Node) { n.Annotations[copies.OfferAnnotation] = `{"bytes":9000000000}` })
+	for _, name := range []string{"x", "y", "z"} {
+		f.write(controllers.Create, volumeutil.Snapshots, name, ofData)
+	}
+	records := func() int { return len(ct.List[*copies.VolumeCopies](f.Cluster)) - 1 }
+	for steps := 0; steps < 20 && records() == 0; steps++ {
+		f.loop.Step()
+	}
+	if records() != 3 {
+		t.Errorf("the step has created %d records", records())
+	}
+}
+
+func TestAClaimIsReleasedWithoutReadingTheSnapshotsOfOtherClaims(t *testing.T) {
+	cost := func(others int) float64 {
+		f := newFixture(t)
+		f.boundClaim("other", copies.Driver)
+		for i := range others {
+			f.write(controllers.Create, volumeutil.Snapshots, fmt.Sprint("a", i), "{metadata: {finalizers: ["+ownFinalizer+"]}, spec: {source: {persistentVolumeClaimName: other}}}")
+		}
+		f.take("z", ofData)
+		return testing.AllocsPerRun(3, func() { f.loop.Plan(f.Store.View(), claimKey("default", "data"), f.Now) })
+	}
+	if few, many := cost(0), cost(10); many > 2*few {
+		t.Errorf("the plan makes %v allocations beside 10 other volume snapshots, and %v without them", many, few)
+	}
+}

@@ -131,3 +131,15 @@ func ClaimOf(pod *corev1.Pod, volume *corev1.Volume) (name string, ephemeral boo
 	}
 	return "", false
 }
+
+// BoundClaim returns the volume's claim if both name each other, or nil. The volume may be nil.
+func BoundClaim(v fsm.View, pv *corev1.PersistentVolume) *corev1.PersistentVolumeClaim {
+	if pv == nil || pv.Spec.ClaimRef == nil {
+		return nil
+	}
+	ref := pv.Spec.ClaimRef
+	if c := Claim(v, ref.Namespace, ref.Name); c != nil && c.UID == ref.UID && c.Spec.VolumeName == pv.Name {
+		return c
+	}
+	return nil
+}

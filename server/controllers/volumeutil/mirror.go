@@ -42,7 +42,7 @@ func CanLeave(v fsm.View, pod *corev1.Pod) error {
 		switch health := r.Spec.Health(ready); {
 		case !r.Spec.Usable(peer.Node, ready):
 			return fmt.Errorf("its volume %s is %s: %s", r.Name, health.Health, health.Reason)
-		case peer.MoveTo != "" && r.Spec.Serves(own):
+		case peer.MoveTo != "" && r.Spec.Usable(own, ready):
 			return fmt.Errorf("the other copy of its volume %s is moving to node %s", r.Name, peer.MoveTo)
 		case target != "" && target != peer.Node:
 			return fmt.Errorf("its volumes have their other copies on different nodes, %s and %s; see holt volume move", target, peer.Node)

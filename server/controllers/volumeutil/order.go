@@ -30,6 +30,8 @@ type Order struct {
 	spec copies.Spec
 	// source is nil if the volume begins empty.
 	source *Source
+	// seconds has up to two nodes that could get a second copy. It is nil until Refusal needs it.
+	seconds []string
 }
 
 // OrderOf returns what a claim asks of a class of Holt's driver. The error is for people.
@@ -100,6 +102,7 @@ func ImageSize(c *corev1.PersistentVolumeClaim, fsType string) int64 {
 func (o *Order) Request() int64 { return o.spec.Request }
 
 // Refusal says why the node cannot get the volume's first copy, or nothing. The text follows the words "node NAME".
+// The room must be the same in all calls.
 func (o *Order) Refusal(r *Room, node *corev1.Node) string {
 	switch {
 	case o.source != nil && o.source.Node != node.Name:
@@ -110,10 +113,16 @@ func (o *Order) Refusal(r *Room, node *corev1.Node) string {
 	if why := r.Refusal(node.Name, &o.spec); why != "" || o.spec.Mirror == nil {
 		return why
 	}
-	for other := range r.candidates(&o.spec, o.Class) {
-		if other.Name != node.Name {
-			return ""
+	if o.seconds == nil {
+		o.seconds = []string{}
+		for other := range r.candidates(&o.spec, o.Class) {
+			if o.seconds = append(o.seconds, other.Name); len(o.seconds) == 2 {
+				break
+			}
 		}
+	}
+	if slices.ContainsFunc(o.seconds, func(other string) bool { return other != node.Name }) {
+		return ""
 	}
 	return "cannot replicate the volume: it needs a second node that is Ready, is not cordoned, and has DRBD and room"
 }
@@ -131,6 +140,16 @@ func (o *Order) Place(r *Room, node string) *copies.Spec {
 	}
 	r.Take(VolumeName(o.Claim), &spec)
 	return &spec
+}
+
+// Fits reports whether Roomiest would find a node. It stops at the first such node.
+func (o *Order) Fits(r *Room) bool {
+	for node := range r.candidates(&o.spec, o.Class) {
+		if o.Refusal(r, node) == "" {
+			return true
+		}
+	}
+	return false
 }
 
 // Roomiest returns the available node with the most room that can get the first copy. Otherwise the error has the nodes' reasons.

@@ -36,10 +36,10 @@ func VolumeName(c *corev1.PersistentVolumeClaim) string {
 	return cmp.Or(c.Spec.VolumeName, "pvc-"+string(c.UID))
 }
 
-// IsSource reports whether a record is still being copied from the named record, which must not be deleted until then.
-func IsSource(v fsm.View, name string) bool {
-	for range v.ByIndex(copies.Store, kinds.BySource, name) {
-		return true
+// CopiedTo names a record that is still being copied from the source, or nothing. The source must not be deleted until then.
+func CopiedTo(v fsm.View, source string) string {
+	for o := range v.ByIndex(copies.Store, kinds.BySource, source) {
+		return o.Name
 	}
-	return false
+	return ""
 }

@@ -24,6 +24,20 @@ func NewRoom(v fsm.View) *Room {
 	return &Room{view: v, offers: map[string]*copies.Offer{}, planned: map[string]*copies.Spec{}}
 }
 
+// SharedRoom lets the plans of one view count on each other's bytes. It keeps no view alive. The zero value is ready.
+type SharedRoom struct {
+	revision uint64
+	counts   Room // without a view
+}
+
+// In returns the room in a view, less what earlier plans of that view have taken.
+func (s *SharedRoom) In(v fsm.View) *Room {
+	if s.counts.offers == nil || s.revision != v.Revision() {
+		s.revision, s.counts = v.Revision(), *NewRoom(fsm.View{})
+	}
+	return &Room{view: v, offers: s.counts.offers, planned: s.counts.planned}
+}
+
 // Reserved returns the bytes that the disk images on a node have, or are about to get.
 func Reserved(v fsm.View, node string) (bytes int64) {
 	for o := range v.ByIndex(copies.Store, kinds.ByCopy, node) {

@@ -59,7 +59,7 @@ func SnapshotRecord(v fsm.View, namespace, name string) (*copies.VolumeCopies, e
 		if c.Spec.Driver != copies.Driver {
 			return nil, fmt.Errorf("VolumeSnapshot %q belongs to the driver %s; use a storage class of that driver", name, c.Spec.Driver)
 		}
-		if r := get[*copies.VolumeCopies](v, ContentRecordKey(c)); r != nil && r.Spec.Snapshot && r.Spec.Capacity > 0 && r.DeletionTimestamp == nil {
+		if r := Record(v, ContentRecordKey(c).Name); r != nil && r.Spec.Snapshot && r.Spec.Capacity > 0 && r.DeletionTimestamp == nil {
 			return r, nil
 		}
 	}

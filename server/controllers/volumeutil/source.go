@@ -71,13 +71,13 @@ func ClaimRecord(v fsm.View, namespace, name string) (*copies.VolumeCopies, erro
 	if pv == nil || !FullyBound(c) || !Reserves(pv, c) {
 		return nil, fmt.Errorf("claim %q has no volume yet; it gets a volume when a pod uses it", name)
 	}
-	if pv.Spec.CSI == nil || pv.Spec.CSI.Driver != copies.Driver {
+	if !IsDiskImage(pv) {
 		return nil, fmt.Errorf("claim %q has the class %q; only volumes of the classes sized and replicated have snapshots and clones. "+
 			"Copy its files into such a volume", name, ClassName(c))
 	}
-	record := get[*copies.VolumeCopies](v, fsm.Key{Resource: copies.Store, Name: pv.Spec.CSI.VolumeHandle})
+	record := RecordOf(v, pv)
 	if record == nil {
-		return nil, fmt.Errorf("the volume of claim %q has no VolumeCopies %q", name, pv.Spec.CSI.VolumeHandle)
+		return nil, fmt.Errorf("the volume of claim %q has no VolumeCopies of its name", name)
 	}
 	return record, nil
 }
