@@ -157,6 +157,20 @@ func TestAMountedVolumeWaitsSixMinutesForALostNode(t *testing.T) {
 	}
 }
 
+func TestAPodThatNoPlanHasSeenRestartsTheSixMinutes(t *testing.T) {
+	w := newWorld(t, corev1.ReadWriteOnce)
+	w.mounted(podWith("a", "n1", "data"))
+	w.ready("n1", corev1.ConditionUnknown)
+	w.remove("a")
+	w.after(5 * time.Minute)
+	w.Create(podWith("b", "n1", "data"))
+	w.remove("b")
+	w.after(6*time.Minute - time.Second)
+	w.want("n1")
+	w.after(time.Second)
+	w.want()
+}
+
 func TestANodeThatIsRegisteredAgainGetsTimeToListItsVolumes(t *testing.T) {
 	w := newWorld(t, corev1.ReadWriteOnce)
 	w.mounted(podWith("a", "n1", "data"))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/kinds"
@@ -26,7 +27,12 @@ func New() controllers.Controller {
 		Name:  name,
 		Begin: func() { clear(unused) },
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-			"pods":             ofPod,
+			"pods": func(v fsm.View, o *fsm.Object) []fsm.Key {
+				pod := o.Value.(*corev1.Pod)
+				volumes := volumeutil.CSIVolumes(v, pod)
+				unused.restart(v, pod, volumes)
+				return keysOf(volumes...)
+			},
 			nodes:              ofNode,
 			volumeutil.Claims:  ofClaim,
 			volumeutil.Volumes: func(_ fsm.View, o *fsm.Object) []fsm.Key { return keysOf(o.Value.(*corev1.PersistentVolume)) },
@@ -65,6 +71,18 @@ func (u unusedSince) forget(v fsm.View, changed *fsm.Object) {
 	}
 }
 
+// restart drops the times of the attachments that a pod needs. The pod may be gone again before the next plan.
+func (u unusedSince) restart(v fsm.View, pod *corev1.Pod, volumes []*corev1.PersistentVolume) {
+	if len(u) == 0 || podrules.HasEnded(pod) || (user{pod: pod}).leaving() {
+		return
+	}
+	for _, pv := range volumes {
+		if a := volumeutil.Attachment(v, pv, pod.Spec.NodeName); a != nil {
+			delete(u, a.UID)
+		}
+	}
+}
+
 func volumeKey(name string) fsm.Key { return fsm.Key{Resource: volumeutil.Volumes, Name: name} }
 
 // keysOf returns the keys of the CSI volumes. It skips other volumes and nil.
@@ -75,10 +93,6 @@ func keysOf(volumes ...*corev1.PersistentVolume) (keys []fsm.Key) {
 		}
 	}
 	return keys
-}
-
-func ofPod(v fsm.View, o *fsm.Object) []fsm.Key {
-	return keysOf(volumeutil.CSIVolumes(v, o.Value.(*corev1.Pod))...)
 }
 
 func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
