@@ -91,6 +91,7 @@ func (r *round) refuse(w *waiting, d *decision, nominated []*placed) {
 		nodeName, message = r.preempt(w.pod, d, nominated)
 		if a.volumes.usesImages() {
 			d.wakes |= copiesChanged | nodeTaints // a second copy needs a node that is not cordoned
+			w.records = a.volumes.recordKeys
 		}
 		r.state.queue.park(w, d.wakes, r.now)
 	}

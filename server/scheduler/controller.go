@@ -152,6 +152,7 @@ func (r *round) catchUp() {
 			}
 		}
 	}
+	r.wakeByRecords()
 	clear(r.state.changed)
 	r.checkEvictions()
 	for _, pod := range r.state.queue.nominated {

@@ -29,6 +29,7 @@ func (s *volumes) addRecord(c *corev1.PersistentVolumeClaim, pv *corev1.Persiste
 	if s.records == nil {
 		s.records = map[claimKey]*copies.Spec{}
 	}
+	s.recordKeys = append(s.recordKeys, fsm.Key{Resource: copies.Store, Name: pv.Name})
 	if record := volumeutil.RecordOf(s.view, pv); record != nil && record.DeletionTimestamp == nil {
 		s.records[claimKey{Namespace: c.Namespace, Name: c.Name}] = &record.Spec
 	} else {
@@ -115,7 +116,7 @@ func (s *volumes) readiest(cache *clusterCache, slots []int) []int {
 		name := cache.slots[slot].obj.Name
 		for _, spec := range s.records {
 			if spec.On(name).Waiting {
-				n += 2
+				n += len(s.records) + 1
 			}
 			if spec.Mirror != nil && spec.Mirror.Primary != name {
 				n++
@@ -150,4 +151,17 @@ func (s *volumes) refuseOrders(node *corev1.Node, found []*corev1.PersistentVolu
 // usesImages reports whether a change of a record or an offer may help the pod. It may be called on nil.
 func (s *volumes) usesImages() bool {
 	return s != nil && (s.records != nil || slices.ContainsFunc(s.supplies, func(one supply) bool { return one.class.Provisioner == copies.Driver }))
+}
+
+// wakeByRecords activates the idle pods whose own records have changed, because a failover must not wait for a backoff.
+func (r *round) wakeByRecords() {
+	if r.state.happened&copiesChanged == 0 {
+		return
+	}
+	for _, w := range r.state.queue.idle {
+		if slices.ContainsFunc(w.records, func(k fsm.Key) bool { return r.state.changed[k] }) {
+			w.attempts = 0
+			r.state.queue.activate(w)
+		}
+	}
 }

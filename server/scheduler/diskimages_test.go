@@ -34,12 +34,14 @@ func imageWorld(t *testing.T, offers map[string]int64) *world {
 }
 
 // image creates the claim, the volume and the record v, with Current copies. The first of two nodes is the primary.
-func (w *world) image(nodes ...string) {
-	w.disk("v", corev1.ReadWriteOnce)
-	pv := ct.Get[*corev1.PersistentVolume](w.Cluster, "v")
+func (w *world) image(nodes ...string) { w.namedImage("v", nodes...) }
+
+func (w *world) namedImage(name string, nodes ...string) {
+	w.disk(name, corev1.ReadWriteOnce)
+	pv := ct.Get[*corev1.PersistentVolume](w.Cluster, name)
 	w.Remove(pv)
 	pv.ResourceVersion, pv.Spec.CSI.Driver = "", copies.Driver
-	record := &copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: "v"}, Spec: copies.Spec{Request: 1 << 30}}
+	record := &copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: copies.Spec{Request: 1 << 30}}
 	for i, node := range nodes {
 		record.Spec.Copies = append(record.Spec.Copies, copies.Copy{Node: node, ID: int64(i + 1), State: copies.Current})
 	}
@@ -151,4 +153,34 @@ func TestALostNodeWakesThePodsOfItsReplicatedVolumes(t *testing.T) {
 		n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
 	})
 	w.want(map[string]string{"new": "b"})
+}
+
+func TestOnlyItsOwnRecordEndsThePodsBackoff(t *testing.T) {
+	w := imageWorld(t, map[string]int64{"a": 9, "b": 9})
+	w.image("a")
+	w.editImage(func(s *copies.Spec) { s.Copies[0].Failed = true })
+	w.Create(podUsing("p", "v"))
+	w.Settle(nil, w.loop) // no time passes in this test
+	before := w.why("p").Message
+	w.node("c")
+	w.Create(&copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: "other"}, Spec: copies.Spec{Request: 1 << 30}})
+	if w.Settle(nil, w.loop); w.why("p").Message != before {
+		t.Errorf("the pod was tried again: %s", w.why("p").Message)
+	}
+	w.Create(claimOf("x", "sized", corev1.ReadWriteOnce)) // the pod's backoff begins
+	w.Settle(nil, w.loop)
+	w.editImage(func(s *copies.Spec) { s.Copies[0].Failed = false })
+	if w.Settle(nil, w.loop); w.on("p") != "a" {
+		t.Error("the pod waits for its backoff")
+	}
+}
+
+func TestOneWaitingCopyOutweighsAllPrimaries(t *testing.T) {
+	w := imageWorld(t, map[string]int64{"a": 9, "b": 9})
+	for _, name := range []string{"v", "w", "x"} {
+		w.namedImage(name, "a", "b")
+	}
+	w.editImage(func(s *copies.Spec) { s.On("a").Waiting = true })
+	w.Create(podUsing("p", "v", "w", "x"))
+	w.want(map[string]string{"p": "b"})
 }

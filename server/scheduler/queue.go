@@ -33,6 +33,7 @@ type waiting struct {
 
 	provisioning   provisioning
 	resourceClaims []fsm.Key // a change of one of them wakes the pod
+	records        []fsm.Key // of its disk images; a change of one of them ends the pod's backoff
 	slowSearch     bool      // its search for devices needs the background
 }
 
@@ -150,9 +151,7 @@ func (q *queue) at(w *waiting, t time.Time) {
 func (q *queue) wake(what event, now time.Time) {
 	if what != 0 {
 		for _, w := range q.idle {
-			if w.wakes&what&copiesChanged != 0 { // a failover must not wait for a backoff
-				q.activate(w)
-			} else if w.wakes&what != 0 {
+			if w.wakes&what != 0 {
 				q.backoff(w, now)
 			}
 		}

@@ -42,7 +42,8 @@ type volumes struct {
 	// selected is the cache's.
 	selected map[types.UID]string
 	// records has the disk images of the bound claims.
-	records map[claimKey]*copies.Spec
+	records    map[claimKey]*copies.Spec
+	recordKeys []fsm.Key
 }
 
 // checkVolumes is about the volumes that a pod has, or is to get once it has a node.
