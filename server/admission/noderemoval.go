@@ -9,6 +9,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 // maxNamedVolumes bounds the warnings of one deletion.
@@ -26,9 +27,9 @@ func NodeRemoval(_ context.Context, a *Attributes) error {
 			losses = append(losses, volumeTitle(a, o.Name)+" loses its data")
 		}
 	}
-	for o := range a.View.List(copies.Store, "") {
+	for o := range a.View.ByIndex(copies.Store, kinds.ByCopy, node.Name) {
 		switch spec := &o.Value.(*copies.VolumeCopies).Spec; {
-		case spec.Loss(node.Name) == "":
+		case spec.Loss(node.Name) == "" || o.Value.GetDeletionTimestamp() != nil:
 		case spec.Snapshot:
 			losses = append(losses, "volume snapshot "+o.Name+" "+spec.Loss(node.Name))
 		default:

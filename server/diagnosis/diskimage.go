@@ -85,6 +85,10 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 		v.fail("the volume is "+string(copies.Unavailable)+": it has no VolumeCopies", "restore a backup into a new claim", "")
 		return nil
 	}
+	if record.DeletionTimestamp != nil {
+		v.deletedImages(&record.Spec)
+		return record
+	}
 	verdict := record.Spec.Health(volumeutil.NodesReady(v.View))
 	cause := joined("the volume is "+string(verdict.Health), verdict.Reason)
 	switch {
@@ -109,6 +113,17 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 		v.note("the volume is %s", text)
 	}
 	return record
+}
+
+// deletedImages names the nodes that keep a deleted volume.
+func (v visit) deletedImages(spec *copies.Spec) {
+	for _, c := range spec.Copies {
+		if !volumeutil.NodesReady(v.View)(c.Node) {
+			v.warn("is being deleted, and waits for node "+c.Node, "start the node, or delete it if it is gone", "")
+		} else if c.Problem != "" {
+			v.warn("is being deleted, and node "+c.Node+" reports: "+c.Problem, nextRetry, "")
+		}
+	}
 }
 
 // promote returns the command that says what a promotion would lose. It changes nothing without --accept-loss.

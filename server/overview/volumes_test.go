@@ -113,3 +113,12 @@ func TestPendingClaimsOfDiskImages(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestAVolumeThatIsBeingDeletedIsNotUnavailable(t *testing.T) {
+	deleted := func(name, node string) []string {
+		return []string{`persistentvolumes ` + name + ` spec: {csi: {driver: volumes.holt.dev, volumeHandle: ` + name + `}}, status: {phase: Released}`,
+			`volumecopies.volumes.holt.dev ` + name + ` metadata: {deletionTimestamp: "2020-01-01T00:00:00Z"}, spec: {mirror: {primary: n2}, copies: [{node: ` + node + `, state: Stale}]}`}
+	}
+	wantProblems(t, input(cluster(t, append(deleted("held", "away"), deleted("going", "n1")...)...)),
+		"warning persistentvolume/held: is being deleted, and waits for node away $ holt why")
+}
