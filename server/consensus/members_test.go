@@ -130,6 +130,8 @@ func TestTransfer(t *testing.T) {
 	if now := c.leader(); now != target {
 		t.Errorf("%s leads, not %s", now.name, target.name)
 	}
+	c.write(create(t, "x", "1"))
+	c.sameDigest() // a new leader may have heard only one follower until now
 	// A dead server is not tried, though nothing has been written that it lacks.
 	dead := c.followers()[0]
 	c.kill(dead)
