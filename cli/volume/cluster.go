@@ -47,7 +47,8 @@ type Cluster struct {
 
 func (c Cluster) notef(format string, args ...any) { c.Note(fmt.Sprintf(format, args...)) }
 
-// stored is data that Holt keeps on nodes. A folder has no record, and a volume snapshot has no PersistentVolume.
+// stored is data that Holt keeps on nodes. A folder has no record.
+// A volume snapshot has no PersistentVolume, nor has a volume that is still being copied. A retained volume may have lost it.
 type stored struct {
 	name   string
 	pv     *corev1.PersistentVolume
@@ -59,6 +60,16 @@ func hasRecord(pv *corev1.PersistentVolume) bool {
 }
 
 func (v stored) replicated() bool { return v.record != nil && v.record.Spec.Mirror != nil }
+
+func (v stored) snapshot() bool { return v.record != nil && v.record.Spec.Snapshot }
+
+// claim returns nil unless the volume has a claim.
+func (v stored) claim() *corev1.ObjectReference {
+	if v.pv == nil || v.pv.Status.Phase == corev1.VolumeReleased {
+		return nil
+	}
+	return v.pv.Spec.ClaimRef
+}
 
 // node returns the node that can open the volume.
 func (v stored) node() string {
@@ -78,10 +89,10 @@ func (v stored) node() string {
 
 // String names the volume as its user knows it.
 func (v stored) String() string {
-	if v.pv == nil {
+	if v.snapshot() {
 		return "volume snapshot " + v.name
 	}
-	if ref := v.pv.Spec.ClaimRef; ref != nil && v.pv.Status.Phase != corev1.VolumeReleased {
+	if ref := v.claim(); ref != nil {
 		return "claim " + ref.Namespace + "/" + ref.Name
 	}
 	return "volume " + v.name
@@ -235,7 +246,7 @@ func await(ctx context.Context, limit time.Duration, try func(context.Context) e
 		if final, ok := errors.AsType[finalError](err); ok {
 			return final.error
 		}
-		if err == nil || apierrors.IsForbidden(err) || apierrors.IsInvalid(err) {
+		if err == nil || apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsNotFound(err) {
 			return err
 		}
 		if last == nil || ctx.Err() == nil {

@@ -115,8 +115,10 @@ func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeCl
 			return err
 		}
 		v, err := c.volumeOf(ctx, now)
-		if err == nil && v.record != nil && v.record.Spec.Capacity == 0 {
-			err = errors.New("the volume is not formatted yet")
+		if err == nil && v.record != nil { // a replicated volume has no Capacity before its first use
+			if own := v.record.Spec.On(v.node()); own == nil || own.Size == 0 {
+				err = errors.New("the disk image is not made yet")
+			}
 		}
 		if err != nil {
 			err = fmt.Errorf("%w; see holt why -n %s pvc/%s", err, claim.Namespace, claim.Name)

@@ -52,6 +52,9 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, known := ready[node]; node != "" && !known && len(all) == 0 {
+		return nil, fmt.Errorf("the cluster has no node %s; see kubectl get nodes", node)
+	}
 	running, err := list[corev1.Pod](ctx, c.API, pods, "", "")
 	if err != nil {
 		return nil, err
@@ -64,7 +67,7 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 		}
 	}
 	rows, asked := []Row{}, map[string]bool{}
-	for _, v := range slices.DeleteFunc(all, func(v stored) bool { return v.pv == nil }) {
+	for _, v := range slices.DeleteFunc(all, stored.snapshot) {
 		row := v.row(ready)
 		if row.Pods = users[row.key()]; row.Pods != nil && ready[v.node()] {
 			asked[v.node()] = true
@@ -87,8 +90,13 @@ func (r Row) key() nodestats.ClaimRef {
 
 func (v stored) row(ready map[string]bool) Row {
 	verdict := v.health(ready)
-	row := Row{Volume: v.name, Class: v.pv.Spec.StorageClassName, Bytes: v.pv.Spec.Capacity.Storage().Value(), Health: verdict.Health, Note: verdict.Reason}
-	if ref := v.pv.Spec.ClaimRef; ref != nil && v.pv.Status.Phase != corev1.VolumeReleased {
+	row := Row{Volume: v.name, Health: verdict.Health, Note: verdict.Reason}
+	if v.pv != nil {
+		row.Class, row.Bytes = v.pv.Spec.StorageClassName, v.pv.Spec.Capacity.Storage().Value()
+	} else {
+		row.Bytes, row.Note = v.record.Spec.Request, strings.TrimSuffix(whyNoPersistentVolume(v.record)+"; "+row.Note, "; ")
+	}
+	if ref := v.claim(); ref != nil {
 		row.Namespace, row.Claim = ref.Namespace, ref.Name
 	}
 	if v.record == nil {
@@ -101,6 +109,16 @@ func (v stored) row(ready map[string]bool) Row {
 		}
 	}
 	return row
+}
+
+func whyNoPersistentVolume(record *copies.VolumeCopies) string {
+	switch {
+	case record.DeletionTimestamp != nil:
+		return "it is being deleted"
+	case record.Spec.Capacity == 0 && record.Spec.Source != "":
+		return "it is being copied from " + record.Spec.Source
+	}
+	return "it has no PersistentVolume; to delete its data, run kubectl delete volumecopies " + record.Name
 }
 
 // health judges a local volume like a sized volume.
@@ -166,7 +184,7 @@ func PrintTable(out io.Writer, rows []Row) error {
 		if r.UsedBytes != nil {
 			used = fmt.Sprintf("%dMi", (*r.UsedBytes+1<<20-1)>>20)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(r.Namespace, "-"), cmp.Or(r.Claim, "("+r.Volume+")"), r.Class,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(r.Namespace, "-"), cmp.Or(r.Claim, "("+r.Volume+")"), cmp.Or(r.Class, "-"),
 			strings.Join(r.Nodes, ","), resource.NewQuantity(r.Bytes, resource.BinarySI), used, cmp.Or(strings.Join(r.Pods, ","), "-"), r.Health, r.Note)
 	}
 	return w.Flush()

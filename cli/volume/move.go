@@ -45,7 +45,7 @@ func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 	}
 	failed := 0
 	for _, v := range all {
-		if v.pv == nil {
+		if v.snapshot() {
 			c.notef("The %s stays on node %s, and is lost with it. To keep its data, run holt volume export --snapshot.", v, from)
 		} else if err := c.move(ctx, v, from, to); ctx.Err() != nil {
 			return err
@@ -80,6 +80,8 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 		return nil
 	case from != "" && from != source:
 		return fmt.Errorf("the %s is on node %s, not on %s", v, source, from)
+	case v.record != nil && v.record.Spec.Capacity == 0:
+		return fmt.Errorf("the %s is still being made or copied; see holt volume list", v)
 	}
 	if _, err := c.readyNode(ctx, source); err != nil {
 		return err
@@ -100,7 +102,7 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 }
 
 func (c Cluster) checkVolumeUnused(ctx context.Context, v stored) error {
-	if ref := v.pv.Spec.ClaimRef; ref != nil && v.pv.Status.Phase != corev1.VolumeReleased {
+	if ref := v.claim(); ref != nil {
 		return c.checkUnused(ctx, ref.Namespace, ref.Name)
 	}
 	return nil

@@ -26,9 +26,7 @@ func (c Cluster) storedOn(ctx context.Context, node string) (all []stored, err e
 		}
 	}
 	for _, record := range records {
-		if pv := byName[record.Name]; pv != nil || record.Spec.Snapshot {
-			all = append(all, stored{record.Name, pv, &record})
-		}
+		all = append(all, stored{record.Name, byName[record.Name], &record})
 	}
 	return slices.DeleteFunc(all, func(v stored) bool {
 		return node != "" && v.node() != node && (v.record == nil || !isActive(&v.record.Spec, node))
