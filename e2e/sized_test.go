@@ -24,6 +24,9 @@ const (
 	sizedBytes = 32 << 20
 )
 
+// roomyAgents offer their whole disk, and evict no pod when it is full.
+var roomyAgents = map[string]string{"eviction-hard": "memory.available<100Mi"}
+
 // sizedRoom is a cluster whose only agent has a small disk.
 type sizedRoom struct {
 	*harness.Cluster
@@ -53,9 +56,7 @@ func TestSizedVolumes(t *testing.T) {
 }
 
 func newSizedRoom(t *testing.T) *sizedRoom {
-	room := &sizedRoom{}
-	// By default, a full disk evicts the pods.
-	room.Cluster = ownCluster(t, harness.Size{Servers: 1, Agents: 1, AgentFlags: map[string]string{"eviction-hard": "memory.available<100Mi"}})
+	room := &sizedRoom{Cluster: ownCluster(t, harness.Size{Servers: 1, Agents: 1, AgentFlags: roomyAgents})}
 	disks, err := room.MoveToDisks(within(t, bound), 512<<20, room.Agents()...)
 	testkit.Must(t, err)
 	room.disk = disks[0]

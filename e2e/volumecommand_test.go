@@ -90,7 +90,7 @@ func (u volumeUser) awaitOnly(node, volume string) {
 
 func newVolumeUser(t *testing.T) volumeUser {
 	sideBySide(t, short)
-	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
+	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2, AgentFlags: roomyAgents})
 	u := volumeUser{openPage(t, c, "operate/move-volumes.md"), c}
 	noise := make([]byte, 8<<20)
 	rand.Read(noise)
