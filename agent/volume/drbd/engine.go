@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/internal/linux/loop"
@@ -168,11 +170,23 @@ func disconnect(r Resource) error {
 	return nil
 }
 
+// abandon waits until the disk is gone. While it is only Failed, drbd_adm_resume_io begins a new generation of data on it, and the
+// next connection reports a split brain. A disk that hangs stays Failed.
 func abandon(r Resource) error {
-	if err := cmp.Or(disconnect(r), setup("detach", strconv.Itoa(r.Minor), "--force")); err != nil {
+	minor := strconv.Itoa(r.Minor)
+	if err := cmp.Or(disconnect(r), setup("detach", minor, "--force")); err != nil {
 		return err
 	}
-	return setup("resume-io", strconv.Itoa(r.Minor))
+	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		state, err := diskimage.Output("drbdsetup", "dstate", minor)
+		if err != nil {
+			return err
+		}
+		if !strings.HasPrefix(state, "Failed") {
+			break
+		}
+	}
+	return setup("resume-io", minor)
 }
 
 func (e *Engine) remove(r Resource) error {
