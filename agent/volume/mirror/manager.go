@@ -126,17 +126,19 @@ func (m *Manager) Open(ctx context.Context, name string) (device string, err err
 }
 
 // Close demotes a volume that is no longer Used.
-func (m *Manager) Close(ctx context.Context, name string) error {
+func (m *Manager) Close(ctx context.Context, name string) (err error) {
 	v := m.find(name)
 	if v == nil {
 		return nil
 	}
 	defer raise(v.wake)
-	s, err := v.step(ctx)
-	if s.kernel.Primary && !s.wanted {
-		return err
+	for range 2 { // the second step sees the result of the first
+		var s situation
+		if s, err = v.step(ctx); !s.kernel.Primary || s.wanted {
+			return ctx.Err()
+		}
 	}
-	return ctx.Err()
+	return err
 }
 
 // Drop removes a volume's device. It fails while the device is open, but lets its requests end.
