@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // holdKind says what a holder does. Only readers share a volume.
@@ -35,7 +37,14 @@ func (m *Manager) Hold(ctx context.Context, name string, write bool) (path strin
 		}
 		return v.checkServes(record)
 	}
-	return m.hold(ctx, name, kind, check, func(v *volume, record *copies.VolumeCopies) (string, error) { return v.serve(ctx, record) })
+	return m.hold(ctx, name, kind, check, func(v *volume, record *copies.VolumeCopies) (string, error) {
+		for end := time.Now().Add(lastRetry); ; { // a pod repeats a refused Mirror.Open, and a command would fail
+			path, err := v.serve(ctx, record)
+			if err == nil || !v.refused || time.Now().After(end) || !sleep.For(ctx, firstRetry) {
+				return path, err
+			}
+		}
+	})
 }
 
 // HoldImage returns the Current or Joining disk image of a volume without a Mirror. Until release, it is not mounted and does not grow.

@@ -21,8 +21,9 @@ import (
 type mirror struct {
 	dir                  string
 	kept                 atomic.Pointer[copies.VolumeCopies]
-	waits, stuck         atomic.Bool // Open and Close fail
-	blocks, blocked      atomic.Bool // Open waits for the end of its context
+	slow                 atomic.Int32 // the number of Opens that fail before one succeeds
+	waits, stuck         atomic.Bool  // Open and Close fail
+	blocks, blocked      atomic.Bool  // Open waits for the end of its context
 	closes, drops, kills atomic.Int32
 }
 
@@ -34,7 +35,7 @@ func (m *mirror) Open(ctx context.Context, name string) (string, error) {
 		<-ctx.Done()
 		return "", ctx.Err()
 	}
-	if m.waits.Load() {
+	if m.waits.Load() || m.slow.Add(-1) >= 0 {
 		return "", errors.New("the peer is away")
 	}
 	device, err := loop.Attach(filepath.Join(m.dir, name, "image"))
@@ -92,6 +93,14 @@ func TestAReplicatedVolumeIsFormattedOnceThroughItsMirror(t *testing.T) {
 	n.Start(true)
 	n.wantText(n.use("a", "v"), "kept")
 	n.awaitCapacity("v", 32*mib)
+}
+
+func TestAHolderWaitsForASlowPromotion(t *testing.T) {
+	n, m := newMirrorNode(t)
+	m.slow.Store(2)
+	_, release, err := n.Hold(t.Context(), "v", true)
+	testkit.Must(t, err)
+	testkit.Must(t, release())
 }
 
 func TestAnAbortedVolumeIsClosedBeforeItsNextPod(t *testing.T) {
