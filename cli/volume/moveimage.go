@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,26 +17,11 @@ import (
 // checkRoom fails unless the node can take a copy of the volume.
 func checkRoom(record *copies.VolumeCopies, node *corev1.Node, all []copies.VolumeCopies) error {
 	offer := copies.OfferOf(node)
-	why := offer.NoSized
-	if record.Spec.FSType == "xfs" {
-		why = cmp.Or(why, offer.NoXFS)
-	}
-	if record.Spec.Mirror != nil {
-		why = cmp.Or(why, offer.NoReplicated)
-	}
-	if why != "" {
-		return fmt.Errorf("node %s cannot have this volume: %s", node.Name, why)
-	}
-	free := offer.Bytes
 	for _, other := range all {
-		if c := other.Spec.On(node.Name); c != nil && c.State == copies.Retired {
-			free -= c.Size
-		} else if c != nil {
-			free -= max(c.Size, other.Spec.Request)
-		}
+		offer.Bytes -= other.Spec.ReservedOn(node.Name)
 	}
-	if free < record.Spec.Request {
-		return fmt.Errorf("the volume takes %d MiB, and node %s has room for %d MiB", record.Spec.Request>>20, node.Name, max(free, 0)>>20)
+	if why := offer.Refusal(&record.Spec); why != "" {
+		return fmt.Errorf("node %s %s", node.Name, why)
 	}
 	return nil
 }

@@ -2,8 +2,10 @@ package copies
 
 import (
 	"encoding/json"
+	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 )
 
 // OfferAnnotation of a Node holds its Offer as JSON.
@@ -26,4 +28,31 @@ func OfferOf(node *corev1.Node) Offer {
 		return Offer{NoSized: "its agent is too old for this class; upgrade it"}
 	}
 	return offer
+}
+
+// Refusal says why a node with the free Bytes cannot get a new copy of the volume, or nothing. The text follows the words "node NAME".
+func (o Offer) Refusal(spec *Spec) string {
+	switch {
+	case o.NoSized != "":
+		return "cannot have disk images: " + o.NoSized
+	case o.NoXFS != "" && spec.FSType == "xfs":
+		return "cannot have XFS volumes: " + o.NoXFS
+	case o.NoReplicated != "" && spec.Mirror != nil:
+		return "cannot have replicated volumes: " + o.NoReplicated
+	case o.Bytes < spec.Request:
+		return fmt.Sprintf("cannot reserve %s for the volume", resource.NewQuantity(spec.Request, resource.BinarySI))
+	}
+	return ""
+}
+
+// ReservedOn returns the bytes that the volume's disk image on a node has, or is about to get.
+func (s *Spec) ReservedOn(node string) int64 {
+	switch c := s.On(node); {
+	case c == nil:
+		return 0
+	case c.State == Retired:
+		return c.Size
+	default:
+		return max(s.Request, c.Size)
+	}
 }

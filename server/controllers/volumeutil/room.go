@@ -1,10 +1,7 @@
 package volumeutil
 
 import (
-	"fmt"
-
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
@@ -41,20 +38,9 @@ func (s *SharedRoom) In(v fsm.View) *Room {
 // Reserved returns the bytes that the disk images on a node have, or are about to get.
 func Reserved(v fsm.View, node string) (bytes int64) {
 	for o := range v.ByIndex(copies.Store, kinds.ByCopy, node) {
-		bytes += reservedBy(&o.Value.(*copies.VolumeCopies).Spec, node)
+		bytes += o.Value.(*copies.VolumeCopies).Spec.ReservedOn(node)
 	}
 	return bytes
-}
-
-func reservedBy(spec *copies.Spec, node string) int64 {
-	switch c := spec.On(node); {
-	case c == nil:
-		return 0
-	case c.State == copies.Retired:
-		return c.Size
-	default:
-		return max(spec.Request, c.Size)
-	}
 }
 
 func (r *Room) offer(node string) *copies.Offer {
@@ -81,7 +67,7 @@ func (r *Room) Free(node string) int64 { return r.offer(node).Bytes }
 func (r *Room) Take(name string, spec *copies.Spec) {
 	old := r.spec(name)
 	for _, c := range spec.Copies {
-		r.offer(c.Node).Bytes -= reservedBy(spec, c.Node) - reservedBy(old, c.Node)
+		r.offer(c.Node).Bytes -= spec.ReservedOn(c.Node) - old.ReservedOn(c.Node)
 	}
 	r.planned[name] = spec
 }
@@ -98,16 +84,4 @@ func (r *Room) spec(name string) *copies.Spec {
 }
 
 // Refusal says why a node cannot get a new copy of the volume, or nothing. The text follows the words "node NAME".
-func (r *Room) Refusal(node string, spec *copies.Spec) string {
-	switch offer := r.offer(node); {
-	case offer.NoSized != "":
-		return "cannot have disk images: " + offer.NoSized
-	case offer.NoXFS != "" && spec.FSType == "xfs":
-		return "cannot have XFS volumes: " + offer.NoXFS
-	case offer.NoReplicated != "" && spec.Mirror != nil:
-		return "cannot have replicated volumes: " + offer.NoReplicated
-	case offer.Bytes < spec.Request:
-		return fmt.Sprintf("cannot reserve %s for the volume", resource.NewQuantity(spec.Request, resource.BinarySI))
-	}
-	return ""
-}
+func (r *Room) Refusal(node string, spec *copies.Spec) string { return r.offer(node).Refusal(spec) }
