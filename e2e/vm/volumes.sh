@@ -12,7 +12,7 @@ done
 default_steps() {
 	echo contract check sized xfs sized_move \
 		failover standby link isolated no_majority last_copy both_reboot accept_loss disk split_brain restore \
-		growth snapshot drain restart upgrade reboot wireguard move replacement power_cuts postgres figures reset
+		growth snapshot archive drain restart upgrade reboot wireguard move replacement power_cuts postgres figures reset
 }
 
 # These units only make a boot longer.

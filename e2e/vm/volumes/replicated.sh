@@ -48,6 +48,23 @@ step_snapshot() {
 	end_writer
 }
 
+# An archive fills a new volume on one node, and the other node reads it.
+step_archive() {
+	name=archive
+	create claim "NAME=$name" CLASS=replicated SIZE=64Mi SOURCE=null
+	tar -c -C e2e/vm volumes | holt volume import "$name" - --node machine-1
+	use_claim "$name"
+	eventually is_healthy
+	switch_off 1
+	eventually prints '^2$' primary
+	mkdir -p "$work/exported"
+	holt volume export "$name" - | tar -x -C "$work/exported"
+	diff -r e2e/vm/volumes "$work/exported/volumes"
+	switch_on 1
+	eventually is_healthy
+	remove_volumes
+}
+
 # undisturbed COMMAND... succeeds if the writer runs through the command, and no copy becomes Stale.
 undisturbed() {
 	local counter
@@ -91,6 +108,7 @@ step_upgrade() {
 	undisturbed holt upgrade --to "$work/next" --timeout 3m
 	for n in 1 2; do runs "$n" "$work/next" agent; done
 	end_writer
+	kubectl annotate nodes --all holt.dev/restarting- # or the next step's failover waits for the timeout
 }
 
 step_reboot() {

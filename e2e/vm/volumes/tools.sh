@@ -56,9 +56,10 @@ switch_on() {
 # join N... installs an agent on running machines.
 join() {
 	local n pids=()
+	holt token create >"$work/agent-token" # a restored server has no such file
 	for n; do
 		eventually on "$n" true
-		tar -c bin/{holt,ledger,images/toolbox.tar} -C "$work/server" agent-token | on "$n" 'tar -x
+		tar -c bin/{holt,ledger,images/toolbox.tar} -C "$work" agent-token | on "$n" 'tar -x
 			bin/holt install --join https://10.0.0.1:6443 --token-file agent-token
 			echo "import-dir: /root/bin/images" >>/etc/holt/agent.yaml; sync; systemctl restart holt@agent' &
 		pids+=($!)
