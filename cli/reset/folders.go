@@ -20,7 +20,7 @@ import (
 // What Holt makes in its folders, in the order of removal. A pattern covers all below its matches, and their halves
 // (NAME.new). A final slash marks a folder that goes only if it is empty.
 var (
-	runContent   = []string{"pods", diskImagePattern, "drbd/*/*", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
+	runContent   = []string{"pods", diskImagePattern, "drbd/calls", "drbd/devices", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
 	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
 		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",

@@ -15,7 +15,8 @@ func TestAFrozenDiskImageLeavesNothing(t *testing.T) {
 	if !inside {
 		return
 	}
-	shell(t, dir, `mkdir -p data/diskimages/pvc-1 data/volumes/.transfers/folder.pvc-2 run/diskimages/pvc-1; touch data/lock run/boot
+	shell(t, dir, `mkdir -p data/diskimages/pvc-1 data/volumes/.transfers/folder.pvc-2 run/diskimages/pvc-1 run/drbd/calls run/drbd/devices
+		touch data/lock run/boot run/drbd/devices/pvc-3
 		fallocate -l 8M data/diskimages/pvc-1/image; mkfs.ext4 -q data/diskimages/pvc-1/image`)
 	device, err := loop.Attach(dir + "/data/diskimages/pvc-1/image")
 	testkit.Must(t, err)
