@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"reflect"
 	"strconv"
 	"strings"
@@ -66,6 +68,15 @@ func TestAcceptedLossOpensAHalfResyncedCopy(t *testing.T) {
 		if c.machines[b].writes == 0 {
 			t.Fatal("the pod has not written")
 		}
+		c.heal()
+	})
+}
+
+func TestTheNoteOfAVanishedDeviceFreesItsPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0)
+		c.machines[b].dir = t.TempDir()
+		testkit.Must(t, os.WriteFile(filepath.Join(c.machines[b].dir, "earlier"), []byte(`{"minor": 17000}`), 0o600))
 		c.heal()
 	})
 }

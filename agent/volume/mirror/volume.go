@@ -114,6 +114,9 @@ func (v *volume) step(ctx context.Context) (situation, error) {
 		if err != nil || s.resource.Minor == 0 {
 			return err
 		}
+		if record == nil && s.kernel.Connection == drbd.Down {
+			return v.drop() // the note has outlived its device, and would keep the port from the next volume
+		}
 		if err := v.remember(func(n *note) { n.Minor, n.Met = s.resource.Minor, s.met || n.Met && s.kernel.Connection != drbd.Down }); err != nil {
 			return err
 		}
