@@ -98,7 +98,7 @@ func (b *bench) startDatabase(ctx context.Context, column int, image string) err
 }
 
 func (b *bench) pgbench(ctx context.Context, column int, args ...string) ([]byte, error) {
-	return output(exec.CommandContext(ctx, "pgbench", append(args, "-U", "postgres", "-h", b.cluster.Agents()[column].Address)...))
+	return output(exec.CommandContext(ctx, "pgbench", append(args, "-U", "postgres", "-h", b.cluster.Agents()[column].Address, "postgres")...))
 }
 
 // transactions measures pgbench's default transaction with one client.
