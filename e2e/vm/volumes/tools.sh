@@ -70,7 +70,7 @@ join() {
 
 # leave N uninstalls Holt from a machine, and checks that no device is left.
 leave() {
-	on "$1" 'timeout 300 holt reset --yes --force; test ! -e /var/lib/holt; sync'
+	on "$1" 'timeout 300 holt reset --yes --force; test ! -e /var/lib/holt; test ! -e /run/holt; sync'
 	prints '^$' on "$1" 'losetup --list; find /sys/block -name "drbd*"'
 	kubectl delete node "machine-$1" --ignore-not-found
 }
