@@ -25,7 +25,19 @@ func (v *VolumeCopies) Size() int {
 }
 
 // Unmarshal reads the protobuf form. It skips unknown fields.
-func (v *VolumeCopies) Unmarshal(data []byte) (err error) {
+func (v *VolumeCopies) Unmarshal(data []byte) error {
+	return readFields(data, v.ObjectMeta.Unmarshal, func(spec []byte) error { return json.Unmarshal(spec, &v.Spec) })
+}
+
+// Unmarshal reads the protobuf form in which the API serves a list. Its second field is repeated, with one record each.
+func (l *List) Unmarshal(data []byte) error {
+	return readFields(data, l.ListMeta.Unmarshal, func(item []byte) error {
+		l.Items = append(l.Items, VolumeCopies{})
+		return l.Items[len(l.Items)-1].Unmarshal(item)
+	})
+}
+
+func readFields(data []byte, first, second func([]byte) error) (err error) {
 	for len(data) > 0 && err == nil {
 		number, kind, n := protowire.ConsumeField(data)
 		if n < 0 {
@@ -35,9 +47,9 @@ func (v *VolumeCopies) Unmarshal(data []byte) (err error) {
 			_, _, tag := protowire.ConsumeTag(data)
 			switch value, _ := protowire.ConsumeBytes(data[tag:]); number {
 			case metadataField:
-				err = v.ObjectMeta.Unmarshal(value)
+				err = first(value)
 			case specField:
-				err = json.Unmarshal(value, &v.Spec)
+				err = second(value)
 			}
 		}
 		data = data[n:]
