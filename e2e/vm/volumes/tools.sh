@@ -143,7 +143,7 @@ record() { kubectl get volumecopies "$volume" --request-timeout=20s -o "jsonpath
 
 primary() { record '{.spec.mirror.primary}' | tr -dc 0-9; }
 
-standby() { record '{.spec.copies[*].node}' | tr -dc 0-9 | tr -d "$(primary)"; }
+standby() { record '{.spec.copies[?(@.state!="Retired")].node}' | tr -dc 0-9 | tr -d "$(primary)"; }
 
 # copy_is N STATE
 copy_is() { prints "^($2)\$" record "{.spec.copies[?(@.node==\"machine-$1\")].state}"; }
