@@ -170,23 +170,29 @@ func disconnect(r Resource) error {
 	return nil
 }
 
-// abandon waits until the disk is gone. While it is only Failed, drbd_adm_resume_io begins a new generation of data on it, and the
-// next connection reports a split brain. A disk that hangs stays Failed.
+// abandon lets the requests end also if the disk does not go, because killed processes wait for them.
 func abandon(r Resource) error {
 	minor := strconv.Itoa(r.Minor)
 	if err := cmp.Or(disconnect(r), setup("detach", minor, "--force")); err != nil {
 		return err
 	}
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	return errors.Join(awaitDiskless(minor), setup("resume-io", minor))
+}
+
+// awaitDiskless polls, because a forced detach returns while the disk is only Failed. On such a disk, drbd_adm_resume_io begins
+// a new generation of data, and the next connection reports a split brain.
+func awaitDiskless(minor string) error {
+	const limit = 30 * time.Second
+	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		state, err := diskimage.Output("drbdsetup", "dstate", minor)
 		if err != nil {
-			return err
+			return fmt.Errorf("drbdsetup dstate: %w: %s", err, strings.TrimSpace(state))
 		}
 		if !strings.HasPrefix(state, "Failed") {
-			break
+			return nil
 		}
 	}
-	return setup("resume-io", minor)
+	return fmt.Errorf("the disk still hangs after %s, so DRBD may report a split brain later; read dmesg", limit)
 }
 
 func (e *Engine) remove(r Resource) error {
