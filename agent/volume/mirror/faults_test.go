@@ -81,6 +81,22 @@ func TestTheNoteOfAVanishedDeviceFreesItsPort(t *testing.T) {
 	})
 }
 
+// A failed Close gives the pod a Warning.
+func TestTheFirstCloseDemotes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0)
+		c.heal()
+		m := c.machines[a]
+		c.locked(func() { m.waits, m.open = false, false })
+		c.pass(5 * time.Second)
+		c.locked(func() {
+			if c.d[a].Primary || m.failedCloses > 0 {
+				t.Errorf("primary: %t, after %d failed calls of Close", c.d[a].Primary, m.failedCloses)
+			}
+		})
+	})
+}
+
 // cluster is two machines, and servers with one record. Its lock is the stand-in's.
 type cluster struct {
 	*standIn
@@ -103,8 +119,8 @@ type machine struct {
 	kill     func()
 	isolated bool
 	// A pod waits for the volume, or has it open.
-	waits, open bool
-	writes      int
+	waits, open          bool
+	writes, failedCloses int
 }
 
 func newCluster(t *testing.T, seed uint64) *cluster {
@@ -355,7 +371,9 @@ func (p *process) mount(ctx context.Context, manager *Manager) {
 		var waits, open bool
 		p.locked(func() { waits, open = p.waits, p.open })
 		if !waits && !open {
-			_ = manager.Close(ctx, "volume") // it is repeated
+			if manager.Close(ctx, "volume") != nil { // it is repeated
+				p.locked(func() { p.failedCloses++ })
+			}
 		} else if !open {
 			_, err := manager.Open(ctx, "volume")
 			_ = p.alive(func() { p.open = p.waits && err == nil })
