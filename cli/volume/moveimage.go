@@ -21,7 +21,7 @@ func checkRoom(record *copies.VolumeCopies, node *corev1.Node, all []copies.Volu
 		offer.Bytes -= other.Spec.ReservedOn(node.Name)
 	}
 	if why := offer.Refusal(&record.Spec); why != "" {
-		return fmt.Errorf("node %s %s", node.Name, why)
+		return fmt.Errorf("node %s has room for %d MiB, and %s", node.Name, max(offer.Bytes, 0)>>20, why)
 	}
 	return nil
 }

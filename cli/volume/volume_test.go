@@ -169,7 +169,7 @@ func TestAFailedMoveIsCancelledByItsSource(t *testing.T) {
 
 	w = newWorld(t, sized())
 	w.record.Spec.Request *= 2
-	w.want(t, w.Move(t.Context(), "ns", "data", "", "b"), "node b cannot reserve", "a is Current")
+	w.want(t, w.Move(t.Context(), "ns", "data", "", "b"), "node b has room for 1 MiB, and cannot reserve", "a is Current")
 }
 
 func TestTheLeaderMovesAReplicatedCopy(t *testing.T) {
