@@ -100,6 +100,24 @@ func newVolumeUser(t *testing.T) volumeUser {
 	return u
 }
 
+// importAndMount fills the claim "data", and leaves the pod "reader" running on it.
+func (u volumeUser) importAndMount() (volume string) {
+	u.run("holt volume import data plain.tar.gz")
+	u.refused("holt volume import data plain.tar.gz", "--overwrite")
+	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --overwrite", "cut or damaged")
+	u.pod("data", "")
+	u.run("kubectl wait --for=condition=Ready pod/reader --timeout=90s")
+	u.refused("holt volume move data --to agent-2", "pod reader")
+	return u.volumeOf("data")
+}
+
+func (u volumeUser) moveToSecondAgent(volume string) {
+	u.typeSection("Move a volume", "Moved the claim default/data")
+	u.awaitOnly("agent-2", volume)
+	u.pod("data", "")
+	u.reads("agent-2")
+}
+
 func TestVolumeCommand(t *testing.T) {
 	u := newVolumeUser(t)
 	u.claim("data", "local", "Filesystem")
@@ -109,24 +127,14 @@ func TestVolumeCommand(t *testing.T) {
 	u.pod("data", "")
 	u.typeLine("kubectl get events | grep 'import into claim data has not finished'")
 	u.run("kubectl delete pod reader")
-	u.run("holt volume import data plain.tar.gz")
-	u.refused("holt volume import data plain.tar.gz", "--overwrite")
-	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --overwrite", "cut or damaged")
-	volume := u.volumeOf("data")
-
-	u.pod("data", "")
-	u.run("kubectl wait --for=condition=Ready pod/reader --timeout=90s")
-	u.refused("holt volume move data --to agent-2", "pod reader")
+	volume := u.importAndMount()
 	u.refused("kubectl get --raw /api/v1/nodes/agent-1/proxy/volumes/folder/"+volume+"/export", "pod default/reader uses the volume")
 	u.run("holt volume list -o json", `"pods":["reader"]`)
 	u.reads("agent-1")
 
 	u.interruptedMove(volume)
 	u.typeSection("List volumes", "agent-1", "Healthy")
-	u.typeSection("Move a volume", "Moved the claim default/data")
-	u.awaitOnly("agent-2", volume)
-	u.pod("data", "")
-	u.reads("agent-2")
+	u.moveToSecondAgent(volume)
 	u.typeSection("Retire a machine", "no volume left")
 	u.awaitOnly("agent-1", volume)
 	u.typeSection("Export a volume", "./greeting")
