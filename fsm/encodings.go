@@ -110,6 +110,17 @@ func (c *encodingCache) forget(o *Object) {
 	}
 }
 
+// dropUnused drops the encodings without a use since the cache last looked.
+func (c *encodingCache) dropUnused() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := len(c.ring) - 1; i >= 0; i-- {
+		if e := c.ring[i]; !e.used.Swap(false) {
+			c.drop(e)
+		}
+	}
+}
+
 // reset drops everything, when a snapshot takes the place of all objects.
 func (c *encodingCache) reset() {
 	c.mu.Lock()

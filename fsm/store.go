@@ -23,11 +23,12 @@ type Store struct {
 	cache      *encodingCache
 	state      atomic.Pointer[state]
 
-	mu      sync.Mutex
-	logs    map[string]*eventLog // by resource; guarded by mu
-	kept    int64                // the memory of the events in logs, in bytes; guarded by mu
-	floor   uint64               // events up to this revision were never in logs; guarded by mu
-	changed chan struct{}        // closed and replaced at each publication; guarded by mu
+	mu       sync.Mutex
+	logs     map[string]*eventLog // by resource; guarded by mu
+	kept     int64                // the memory of the events in logs, in bytes; guarded by mu
+	floor    uint64               // events up to this revision were never in logs; guarded by mu
+	changed  chan struct{}        // closed and replaced at each publication; guarded by mu
+	sleepers sleepers             // guarded by mu
 
 	known map[RequestID]Outcome // the outcomes of state; only of the consensus loop
 }
@@ -49,7 +50,7 @@ func New(schema *Schema, eventCap int, options ...Option) *Store {
 	}
 	s := &Store{
 		schema: schema, eventCap: eventCap, eventBytes: DefaultEventBytes, cache: &encodingCache{max: DefaultEncodingBytes},
-		logs: map[string]*eventLog{}, changed: make(chan struct{}), known: map[RequestID]Outcome{},
+		logs: map[string]*eventLog{}, changed: make(chan struct{}), sleepers: newSleepers(), known: map[RequestID]Outcome{},
 	}
 	for _, o := range options {
 		o(s)
@@ -74,16 +75,33 @@ func (s *Store) publish(next *state, events []Event, recorded, forgotten []Outco
 		delete(s.known, o.ID)
 	}
 	for _, e := range events {
-		s.kept += e.keeps()
-		s.discard(s.log(e.Object.Resource).append(e))
+		s.record(e.Object.Resource, e)
 		if family := Family(e.Object.Resource); family != e.Object.Resource {
-			s.kept += e.keeps() // either log may be the last to keep the event
-			s.discard(s.log(family).append(e))
+			s.record(family, e) // it counts twice, because either log may be the last to keep it
 		}
 	}
 	s.bound()
 	close(s.changed)
 	s.changed = make(chan struct{})
+}
+
+// record adds an event to a log. The caller holds mu.
+func (s *Store) record(resource string, e Event) {
+	s.kept += e.keeps()
+	s.discard(s.log(resource).append(e))
+	s.sleepers.wakeFor(resource, e)
+}
+
+// Forget drops the events up to a revision, and the encodings that nobody has used since the last call.
+func (s *Store) Forget(revision uint64) {
+	s.cache.dropUnused()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range s.logs {
+		if n := l.upTo(revision); n > 0 {
+			s.discard(l.evict(n))
+		}
+	}
 }
 
 // bound drops events until they fit. The caller holds mu.
@@ -125,6 +143,7 @@ func (s *Store) reset(next *state) {
 	if !seededbugs.On(seededbugs.UncutWatch) {
 		s.cut(next.revision)
 	}
+	s.sleepers.wakeAll()
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
@@ -160,16 +179,28 @@ func (s *Store) WaitRevision(ctx context.Context, revision uint64) error {
 // WaitChange returns once an object of one of the resources has changed after revision, or with ctx's error.
 // Control loops use it: it carries no events, so a slow loop misses nothing.
 func (s *Store) WaitChange(ctx context.Context, revision uint64, resources ...string) error {
-	return s.waitUntil(ctx, func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, r := range resources {
-			if s.log(r).last() > revision {
-				return true
-			}
+	for {
+		z := s.unlessChanged(revision, resources)
+		if z == nil {
+			return nil
 		}
-		return false
-	})
+		if _, err := s.sleep(ctx, z); err != nil {
+			return err
+		}
+	}
+}
+
+// unlessChanged returns a sleeper for the resources, or nil if one has changed after revision.
+func (s *Store) unlessChanged(revision uint64, resources []string) *sleeper {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	topics := make([]topic, len(resources))
+	for i, r := range resources {
+		if topics[i].resource = r; s.log(r).last() > revision {
+			return nil
+		}
+	}
+	return s.sleepers.add(topics...)
 }
 
 func (s *Store) waitUntil(ctx context.Context, done func() bool) error {

@@ -54,7 +54,7 @@ func persistentVolume() *Kind {
 		Fields: func(obj fsm.Value) fields.Set {
 			return fields.Set{localvolume.NodeField: localvolume.NodeOf(obj.(*corev1.PersistentVolume))}
 		},
-		Indexes: map[string]fsm.IndexFunc{ByClaim: claimOfVolume, ByCSIVolume: csiVolumeOf},
+		Indexes: map[string]fsm.IndexFunc{ByClaim: claimOfVolume, ByCSIVolume: csiVolumeOf, ByFolder: nodeOfFolder},
 		Columns: []metav1.TableColumnDefinition{
 			column("Capacity", "string", spec["capacity"]),
 			column("Access Modes", "string", spec["accessModes"]),
@@ -166,4 +166,11 @@ func persistentVolumeRow(obj fsm.Value, now time.Time) []any {
 		phase, claim, class, orUnset(v.Spec.VolumeAttributesClassName), v.Status.Reason, age(obj, now),
 		orUnset(v.Spec.VolumeMode),
 	}
+}
+
+// ByFolder finds PersistentVolumes by the node that has their local folder. All others have the empty name.
+const ByFolder = "folder"
+
+func nodeOfFolder(obj fsm.Value) []string {
+	return []string{localvolume.NodeOf(obj.(*corev1.PersistentVolume))}
 }

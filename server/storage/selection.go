@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -30,7 +31,7 @@ const (
 )
 
 // fieldIndexes names the indexes that hold each object under the values of a field.
-var fieldIndexes = map[string]string{"spec.nodeName": kinds.ByNode, copies.NodeField: kinds.ByCopy}
+var fieldIndexes = map[string]string{"spec.nodeName": kinds.ByNode, copies.NodeField: kinds.ByCopy, localvolume.NodeField: kinds.ByFolder}
 
 // selector is the objects of a scope that the selectors of a list or watch let through.
 type selector struct {
@@ -133,6 +134,16 @@ func (s *selector) exactly(field string) (value string, ok bool) {
 	return "", false
 }
 
+// index returns an index in which all selected objects have one value.
+func (s *selector) index() (index, value string, ok bool) {
+	for field, index := range fieldIndexes {
+		if value, ok := s.exactly(field); ok && s.Kind.Indexes[index] != nil {
+			return index, value, true
+		}
+	}
+	return "", "", false
+}
+
 // snapshot is the state that a list is of: fsm.View or fsm.Past.
 type snapshot interface {
 	Revision() uint64
@@ -163,10 +174,8 @@ func (s *selector) candidates(at snapshot, from fsm.Key) iter.Seq[*fsm.Object] {
 		return s.one(at, s.Kind.Key(s.Namespace, name), from)
 	}
 	if by, ok := at.(indexed); ok {
-		for field, index := range fieldIndexes {
-			if value, ok := s.exactly(field); ok && s.Kind.Indexes[index] != nil {
-				return s.ordered(by.ByIndex(s.resource, index, value), from)
-			}
+		if index, value, ok := s.index(); ok {
+			return s.ordered(by.ByIndex(s.resource, index, value), from)
 		}
 	}
 	return at.ListFrom(s.resource, s.Namespace, from)

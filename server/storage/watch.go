@@ -84,6 +84,11 @@ func (s *Store) Watch(ctx context.Context, scope Scope, o ListOptions) (*Watcher
 	if w.source, err = s.state.Watch(sel.resource, scope.Namespace, revision); err != nil {
 		return nil, w.failed(err)
 	}
+	if name, ok := sel.exactly(fieldName); ok {
+		w.source.OnlyName(name)
+	} else if index, value, ok := sel.index(); ok {
+		w.source.OnlyIndexed(index, value)
+	}
 	return w, nil
 }
 
