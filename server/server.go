@@ -31,6 +31,7 @@ import (
 	"github.com/holt-project/holt/server/sites"
 	"github.com/holt-project/holt/server/sites/sitefeed"
 	"github.com/holt-project/holt/server/status"
+	"github.com/holt-project/holt/server/storage"
 	"github.com/holt-project/holt/server/upgrades"
 	"github.com/holt-project/holt/server/usage"
 )
@@ -137,6 +138,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		issuers.Run,
 		reporter.Run,
 		customKinds.Run,
+		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
 		memory.New().Run,
 	}
 	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run,
