@@ -126,24 +126,31 @@ func encodeList(gvk schema.GroupVersionKind, meta metav1.ListMeta, items []*fsm.
 }
 
 func jsonList(gvk schema.GroupVersionKind, meta metav1.ListMeta, items []*fsm.Object) ([][]byte, error) {
-	m, err := json.Marshal(meta)
-	if err != nil {
-		return nil, err
-	}
-	head := fmt.Sprintf(`{"kind":%q,"apiVersion":%q,"metadata":%s,"items":[`, gvk.Kind, gvk.GroupVersion().String(), m)
-	segments := make([][]byte, 0, 2*len(items)+2)
-	segments = append(segments, []byte(head))
+	segments := append(make([][]byte, 0, 2*len(items)+2), jsonListHead(gvk, meta))
+	segments, err := appendJSONItems(segments, items, true)
+	return append(segments, jsonListEnd), err
+}
+
+func jsonListHead(gvk schema.GroupVersionKind, meta metav1.ListMeta) []byte {
+	m, _ := json.Marshal(meta) // strings and a number cannot fail
+	return fmt.Appendf(nil, `{"kind":%q,"apiVersion":%q,"metadata":%s,"items":[`, gvk.Kind, gvk.GroupVersion().String(), m)
+}
+
+var jsonComma, jsonListEnd = []byte(","), []byte("]}")
+
+// appendJSONItems appends items of a list. first says that the list begins with them.
+func appendJSONItems(segments [][]byte, items []*fsm.Object, first bool) ([][]byte, error) {
 	for i, o := range items {
 		data, err := itemBytes(o, formatJSON)
 		if err != nil {
 			return nil, err
 		}
-		if i > 0 {
-			segments = append(segments, []byte(","))
+		if i > 0 || !first {
+			segments = append(segments, jsonComma)
 		}
 		segments = append(segments, data)
 	}
-	return append(segments, []byte("]}")), nil
+	return segments, nil
 }
 
 // The protobuf numbers that all lists and runtime.Unknown share; a test over the registry holds them.

@@ -1,8 +1,11 @@
 package api_test
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -235,6 +239,23 @@ func TestLargeAnswersAreCompressed(t *testing.T) {
 	}
 	if a := c.must("GET", configMaps+"/m0", "", 200, "Accept-Encoding", "gzip"); a.header.Get("Content-Encoding") != "" {
 		t.Error("a small answer was compressed")
+	}
+}
+
+func TestALargeListIsStreamed(t *testing.T) {
+	c := newCluster(t)
+	for i := range 70 {
+		c.must("POST", configMaps, `{"metadata":{"name":"m`+strconv.Itoa(i)+`"},"data":{"k":"`+strings.Repeat("x", 16<<10)+`"}}`, 201)
+	}
+	var want bytes.Buffer
+	testkit.Must(t, json.Compact(&want, c.must("GET", configMaps+"?pretty=true", "", 200).body)) // it is made whole
+	if a := c.must("GET", configMaps, "", 200); a.header.Get("Content-Length") != "" || !bytes.Equal(a.body, want.Bytes()) {
+		t.Errorf("%d bytes with the length %q, want %d without one", len(a.body), a.header.Get("Content-Length"), want.Len())
+	}
+	z, err := gzip.NewReader(bytes.NewReader(c.must("GET", configMaps, "", 200, "Accept-Encoding", "gzip").body))
+	testkit.Must(t, err)
+	if got, err := io.ReadAll(z); err != nil || !bytes.Equal(got, want.Bytes()) {
+		t.Errorf("compressed: %d bytes, %v", len(got), err)
 	}
 }
 

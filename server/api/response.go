@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
+	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -61,7 +62,13 @@ func (o *responder) send(w http.ResponseWriter, r *request, res response) {
 		o.fail(w, r.http, err)
 		return
 	}
-	segments, err := o.encode(r, res, a)
+	res, err = o.shown(r, res)
+	indent := a.format == formatJSON && pretty(r.http)
+	stream := err == nil && res.list != nil && a.format == formatJSON && a.shape == shapeObject && !indent && res.list.large()
+	var segments [][]byte
+	if err == nil && !stream {
+		segments, err = o.encode(r, res, a)
+	}
 	if err != nil {
 		o.fail(w, r.http, err)
 		return
@@ -70,18 +77,18 @@ func (o *responder) send(w http.ResponseWriter, r *request, res response) {
 	for _, text := range r.warnings {
 		w.Header().Add("Warning", warning(text))
 	}
-	if a.format == formatJSON && pretty(r.http) {
-		segments = [][]byte{indented(join(segments))}
-	}
 	w.Header().Set("Content-Type", a.contentType(false))
-	write(w, r.http, res.code, segments)
+	switch {
+	case stream:
+		o.streamList(w, r, res.list)
+	case indent:
+		write(w, r.http, res.code, [][]byte{indented(join(segments))})
+	default:
+		write(w, r.http, res.code, segments)
+	}
 }
 
-func (o *responder) encode(r *request, res response, a accepted) ([][]byte, error) {
-	res, err := o.shown(r, res)
-	if err != nil {
-		return nil, err
-	}
+func (o *responder) encode(r *request, res response, a accepted) (_ [][]byte, err error) {
 	kind := r.kind
 	if v, ok := res.value.(fsm.Value); ok && a.shape == shapeTable && r.sub != nil && r.sub.Row != nil {
 		kind, res = &kinds.Kind{Columns: r.sub.Columns, Row: r.sub.Row}, response{object: &fsm.Object{Value: v}}
@@ -144,22 +151,30 @@ func encodePlain(k *kinds.Kind, res response, f format) ([][]byte, error) {
 	return [][]byte{data}, err
 }
 
-// write sends a body in segments, compressed if it is large and the client can read that.
+// write sends a body in segments.
 func write(w http.ResponseWriter, r *http.Request, code int, segments [][]byte) {
-	n := length(segments)
-	out := io.Writer(w)
+	out, end := beginBody(w, r, code, length(segments))
+	_ = writeAll(out, segments) // an error means that the client is gone
+	end()
+}
+
+// unknownLength stands for a large body whose length is not known yet.
+const unknownLength = math.MaxInt
+
+// beginBody sends the header for a body of n bytes, which is compressed if it is large and the client can read that.
+func beginBody(w http.ResponseWriter, r *http.Request, code, n int) (out io.Writer, end func()) {
 	w.Header().Add("Vary", "Accept-Encoding")
 	if n >= gzipThreshold && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		w.Header().Set("Content-Encoding", "gzip")
 		w.WriteHeader(code)
 		z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
-		defer z.Close()
-		out = z
-	} else {
-		w.Header().Set("Content-Length", strconv.Itoa(n))
-		w.WriteHeader(code)
+		return z, func() { _ = z.Close() }
 	}
-	_ = writeAll(out, segments) // an error means that the client is gone
+	if n != unknownLength {
+		w.Header().Set("Content-Length", strconv.Itoa(n))
+	}
+	w.WriteHeader(code)
+	return w, func() {}
 }
 
 // writeAll writes the segments in pieces of about bufferSize.

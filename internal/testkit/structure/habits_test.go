@@ -14,6 +14,7 @@ var mayPanic = map[string]string{
 	"server/api recovered":     "passes http.ErrAbortHandler on, which is net/http's way to break off a stream",
 	"server/api relay":         "http.ErrAbortHandler: the client must see that the answer broke off",
 	"server/api stream":        "http.ErrAbortHandler, as above",
+	"server/api streamList":    "as above",
 }
 
 var habitRules = []rule{
