@@ -1,7 +1,7 @@
 # Benchmarks, and the figures in the pages.
 
 # Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
-TABLES ?= cluster cluster-volumes cluster-sized peers-single peers-triple proxy web dns images peers-custom peers-hollow
+TABLES ?= cluster cluster-volumes cluster-sized peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout
 BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
@@ -40,6 +40,9 @@ bench: bench-programs ## measure all tables, or those of TABLES='cluster dns'; h
 		printf '%s took %d s\n\n' $$table $$SECONDS; \
 	done; \
 	[ -z "$$failed" ] || { echo "make: some benchmarks failed; repeat them with: make bench TABLES='$${failed# }'" >&2; exit 1; }
+
+bench-scale: ## measure one server with 3,000 simulated agents and 90,000 pods; 10 minutes a round
+	$(MAKE) bench TABLES=peers-scale
 
 # Measures nothing: the results are in bin/figures.
 figures: ## write the results of benchmarks and conformance into the pages

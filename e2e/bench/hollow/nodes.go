@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// renewal is how often each Lease is renewed: what a cluster of this size sets it to, so that Leases are not all it does.
-	renewal = 20 * time.Second
+	// Renewal is how often a large cluster has each Lease renewed, so that Leases are not all it does.
+	Renewal = 20 * time.Second
 	// zones is how many the nodes are spread over.
 	zones = 10
 	// queue holds all pods that can be waiting for their status.
@@ -26,20 +26,21 @@ const (
 type Nodes struct {
 	clients []*work.Client
 	count   int
+	renewal time.Duration
 	pending chan pod
 	end     context.CancelCauseFunc
 	ctx     context.Context
 	wg      sync.WaitGroup
 
-	bound, running atomic.Int64
+	bound, running, gone atomic.Int64
 }
 
 // errStopped is the cause of a proper end.
 var errStopped = errors.New("stopped")
 
 // Start registers count nodes and waits until the cluster lets pods onto all of them. Its caller calls Stop.
-func Start(ctx context.Context, clients []*work.Client, count int) (*Nodes, error) {
-	n := &Nodes{clients: clients, count: count, pending: make(chan pod, queue)}
+func Start(ctx context.Context, clients []*work.Client, count int, renewal time.Duration) (*Nodes, error) {
+	n := &Nodes{clients: clients, count: count, renewal: renewal, pending: make(chan pod, queue)}
 	n.ctx, n.end = context.WithCancelCause(ctx)
 	n.wg.Go(func() { n.stopFor(n.watch()) })
 	for i, c := range clients {
@@ -77,6 +78,9 @@ func (n *Nodes) Bound() int64 { return n.bound.Load() }
 // Running counts the pods that run, as far as the API knows.
 func (n *Nodes) Running() int64 { return n.running.Load() }
 
+// Gone counts the pods that were removed.
+func (n *Nodes) Gone() int64 { return n.gone.Load() }
+
 // Await waits until count returns want, or the nodes fail.
 func (n *Nodes) Await(ctx context.Context, count func() int64, want int64) error {
 	tick := time.NewTicker(time.Millisecond)
@@ -110,7 +114,7 @@ func (n *Nodes) keep(c *work.Client, first int) error {
 			requests = []work.Request{renew(node)}
 		case next < n.count:
 			next += len(n.clients)
-			requests = []work.Request{register(node), begin(node)}
+			requests = []work.Request{register(node), begin(node, 2*n.renewal)}
 		case len(leases) == 0:
 			return nil
 		default:
@@ -126,7 +130,7 @@ func (n *Nodes) keep(c *work.Client, first int) error {
 				return err
 			}
 		}
-		leases = append(leases, lease{node, time.Now().Add(renewal)})
+		leases = append(leases, lease{node, time.Now().Add(n.renewal)})
 	}
 }
 

@@ -3,6 +3,7 @@ package hollow
 import (
 	"fmt"
 	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/holt-project/holt/e2e/bench/peers/work"
@@ -28,12 +29,12 @@ func register(i int) work.Request {
 }
 
 const leaseText = `{"apiVersion":"coordination.k8s.io/v1","kind":"Lease","metadata":{"name":"%[1]s"},` +
-	`"spec":{"holderIdentity":"%[1]s","leaseDurationSeconds":40,"renewTime":"%[2]s"}}`
+	`"spec":{"holderIdentity":"%[1]s","leaseDurationSeconds":%[3]d,"renewTime":"%[2]s"}}`
 
 func now() string { return time.Now().UTC().Format("2006-01-02T15:04:05.000000Z07:00") }
 
-func begin(i int) work.Request {
-	return work.Request{Method: http.MethodPost, Path: leasesPath, Type: work.JSON, Body: fmt.Appendf(nil, leaseText, Name(i), now())}
+func begin(i int, term time.Duration) work.Request {
+	return work.Request{Method: http.MethodPost, Path: leasesPath, Type: work.JSON, Body: fmt.Appendf(nil, leaseText, Name(i), now(), term/time.Second)}
 }
 
 func renew(i int) work.Request {
@@ -42,13 +43,18 @@ func renew(i int) work.Request {
 }
 
 // runningText is a pod's status as a kubelet writes it, without the containers.
-const runningText = `{"status":{"phase":"Running","startTime":"%[1]s","podIP":"10.0.0.1","podIPs":[{"ip":"10.0.0.1"}],"conditions":[` +
+const runningText = `{"status":{"phase":"Running","startTime":"%[1]s","podIP":"%[2]s","podIPs":[{"ip":"%[2]s"}],"conditions":[` +
 	`{"type":"PodScheduled","status":"True","lastTransitionTime":"%[1]s"},{"type":"Initialized","status":"True","lastTransitionTime":"%[1]s"},` +
 	`{"type":"ContainersReady","status":"True","lastTransitionTime":"%[1]s"},{"type":"Ready","status":"True","lastTransitionTime":"%[1]s"}]}}`
 
 func (p pod) run() work.Request {
+	address := netip.AddrFrom4([4]byte{10, 128 | byte(p.number>>16), byte(p.number >> 8), byte(p.number)})
 	now := time.Now().UTC().Format(time.RFC3339)
-	return work.Request{Method: http.MethodPatch, Path: p.path() + "/status", Type: work.MergePatch, Body: fmt.Appendf(nil, runningText, now)}
+	return work.Request{Method: http.MethodPatch, Path: p.path() + "/status", Type: work.MergePatch, Body: fmt.Appendf(nil, runningText, now, address)}
+}
+
+func (p pod) remove() work.Request {
+	return work.Request{Method: http.MethodDelete, Path: p.path(), Query: "gracePeriodSeconds=0"}
 }
 
 func (p pod) path() string {

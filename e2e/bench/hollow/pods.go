@@ -13,15 +13,16 @@ import (
 
 // pod is what is read of one.
 type pod struct {
-	Metadata struct{ Name, Namespace, UID, ResourceVersion string }
+	Metadata struct{ Name, Namespace, UID, ResourceVersion, DeletionTimestamp string }
 	Spec     struct{ NodeName string }
 	Status   struct{ Phase string }
+	number   int64 // in the order of their binding
 }
 
 // watch finds the pods that are bound. kube-apiserver ends watches that it has more to tell than they read at once; they go
 // on from where they were, as those of any client.
 func (n *Nodes) watch() error {
-	seen, from := map[string]bool{}, ""
+	seen, from := map[string]string{}, "" // the DeletionTimestamp of each pod that was passed on
 	for n.ctx.Err() == nil {
 		body, err := n.clients[0].Open(n.ctx, work.Request{Method: http.MethodGet, Path: podsPath, Query: "watch=1&resourceVersion=" + from})
 		if err != nil {
@@ -37,7 +38,7 @@ func (n *Nodes) watch() error {
 }
 
 // follow reads a watch until it ends, and returns the revision of its last event.
-func (n *Nodes) follow(stream *json.Decoder, seen map[string]bool) (last string, err error) {
+func (n *Nodes) follow(stream *json.Decoder, seen map[string]string) (last string, err error) {
 	for {
 		var event struct {
 			Type   string
@@ -54,11 +55,18 @@ func (n *Nodes) follow(stream *json.Decoder, seen map[string]bool) (last string,
 			return last, errors.New("it cannot go on from " + last)
 		}
 		last = p.Metadata.ResourceVersion
-		if p.Spec.NodeName == "" || event.Type == "DELETED" || seen[p.Metadata.UID] {
+		deletion, known := seen[p.Metadata.UID]
+		switch {
+		case event.Type == "DELETED":
+			delete(seen, p.Metadata.UID)
+			n.gone.Add(1)
 			continue
+		case p.Spec.NodeName == "", known && (deletion != "" || p.Metadata.DeletionTimestamp == ""):
+			continue
+		case !known:
+			p.number = n.bound.Add(1)
 		}
-		seen[p.Metadata.UID] = true
-		n.bound.Add(1)
+		seen[p.Metadata.UID] = p.Metadata.DeletionTimestamp
 		select {
 		case n.pending <- p:
 		case <-n.ctx.Done():
@@ -67,15 +75,21 @@ func (n *Nodes) follow(stream *json.Decoder, seen map[string]bool) (last string,
 	}
 }
 
-// report says of one pod after the other that it runs.
+// report says of one pod after the other that it runs, or removes it after its deletion.
 func (n *Nodes) report(c *work.Client) error {
 	for {
 		select {
 		case p := <-n.pending:
-			if _, err := c.Do(n.ctx, p.run()); err != nil {
+			request, runs := p.remove(), p.Metadata.DeletionTimestamp == ""
+			if runs {
+				request = p.run()
+			}
+			if _, err := c.Do(n.ctx, request); err != nil {
 				return err
 			}
-			n.running.Add(1)
+			if runs {
+				n.running.Add(1)
+			}
 		case <-n.ctx.Done():
 			return nil
 		}

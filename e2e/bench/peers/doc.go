@@ -1,5 +1,5 @@
 // Command peers gives the same work to Holt and to kube-apiserver with etcd, one after the other on this machine. Its
-// argument names the table: single, triple, custom or hollow.
+// argument names the table: single, triple, custom, hollow, rollout or scale.
 //
 //	go run ./e2e/bench/peers single
 //	go run ./e2e/bench/peers -side ours -only write,watch triple

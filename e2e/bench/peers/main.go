@@ -26,7 +26,7 @@ const (
 // peersDir holds the programs of Kubernetes.
 const peersDir = "bin/peers"
 
-var errUsage = errors.New("usage: peers [-rounds N] [-quick] [-only NAMES] [-side ours|theirs] single|triple|custom|hollow")
+var errUsage = errors.New("usage: peers [-rounds N] [-quick] [-only NAMES] [-side ours|theirs] single|triple|custom|hollow|rollout|scale")
 
 // options are the command's.
 type options struct {

@@ -9,11 +9,13 @@ import (
 
 // plan is a cluster, and what is measured on it in this order.
 type plan struct {
-	table    string
-	servers  int
-	nodes    int  // hollow ones; with them, theirs has a scheduler and a controller manager too
-	extra    bool // runs only when -only names it: it takes minutes, and is in no page
-	measures []measure
+	table   string
+	servers int
+	nodes   int // hollow ones; with them, theirs has a scheduler and a controller manager too
+	// theirNodes, unless zero, is the size for Kubernetes. Holt's nodes then renew no Lease, like its agents.
+	theirNodes int
+	extra      bool // runs only when -only names it: it takes minutes, and is in no page
+	measures   []measure
 }
 
 type measure struct {
@@ -29,7 +31,9 @@ var plans = []plan{
 	{table: "triple", servers: 3, measures: []measure{{"write", (*visit).write}, {"watch", (*visit).watch}}},
 	{table: "custom", servers: 1, measures: []measure{{"custom", (*visit).custom}}},
 	{table: "hollow", servers: 1, nodes: 1000, measures: []measure{{"deployment", (*visit).deploy}}},
-	{table: "hollow", servers: 1, nodes: 1000, extra: true, measures: []measure{{"schedule", placing("anywhere", "")}}},
+	{table: "hollow", servers: 1, nodes: 1000, measures: []measure{{"schedule", placing("anywhere", "")}}},
+	{table: "rollout", servers: 1, nodes: 150, measures: []measure{{"rollouts", (*visit).rollouts}}},
+	{table: "scale", servers: 1, nodes: 3000, theirNodes: 500, measures: []measure{{"scale", (*visit).scale}}},
 	{table: "hollow", servers: 1, nodes: 5000, extra: true, measures: []measure{{"apart", placing("one on each node", apart)}}},
 	{table: "hollow", servers: 1, nodes: 5000, extra: true, measures: []measure{{"zones", placing("over zones", overZones)}}},
 	{table: "hollow", servers: 1, nodes: 5000, extra: true, measures: []measure{{"rest", (*visit).rest}}},

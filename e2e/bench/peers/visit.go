@@ -20,7 +20,7 @@ const (
 	// clients is how many work at a time.
 	clients = 32
 	// patience bounds a visit: beyond it something hangs.
-	patience = 10 * time.Minute
+	patience = 20 * time.Minute
 )
 
 // Namespaces of the work.
@@ -70,7 +70,13 @@ func (v *visit) follow(ctx context.Context, p plan, parent string) (err error) {
 		return err
 	}
 	if p.nodes > 0 {
-		if v.hollow, err = hollow.Start(ctx, v.load.Clients, p.nodes/v.nodeDivisor); err != nil {
+		nodes, renewal := p.nodes, hollow.Renewal
+		if p.theirNodes > 0 && v.side == theirs {
+			nodes = p.theirNodes
+		} else if p.theirNodes > 0 {
+			renewal = patience
+		}
+		if v.hollow, err = hollow.Start(ctx, v.load.Clients, nodes/v.nodeDivisor, renewal); err != nil {
 			return err
 		}
 		defer func() { err = cmp.Or(err, v.hollow.Stop()) }()
