@@ -46,16 +46,17 @@ func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.
 }
 
 // Detach removes the pod's link and gives its addresses back. Detaching a pod without a link is not an error.
+// Calls for different pods run side by side. All calls must have returned before Close.
 func (n *Network) Detach(ctx context.Context, uid string) error {
 	defer n.cfg.AddressesChanged()
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if err := n.links.remove(LinkName(uid)); err != nil {
 		return fmt.Errorf("network: detach pod %s: %w", uid, err)
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	return releaseAll(n.leases, func(have string) bool { return have == uid })
 }
 

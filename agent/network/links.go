@@ -152,9 +152,15 @@ func (l *links) mtu() (int, error) {
 	return up.Attrs().MTU - headers, nil
 }
 
-// remove removes a pod's link, if there is one.
+// remove removes a pod's link, if there is one. It needs no lock and opens its own socket, because the kernel answers
+// only after an RCU grace period. A socket carries one request at a time.
 func (l *links) remove(name string) error {
-	return removeLink(l.node, name)
+	nl, err := netlink.NewHandleAt(l.node.ns, unix.NETLINK_ROUTE)
+	if err != nil {
+		return fmt.Errorf("open netlink: %w", err)
+	}
+	defer nl.Close()
+	return removeLink(&node{nl: nl}, name)
 }
 
 // removeAllBut removes all pod links but those named in keep. Their routes go with them.
