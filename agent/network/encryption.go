@@ -56,7 +56,7 @@ func (e *encryption) ensure() (netlink.Link, error) {
 }
 
 // routes makes the device reach the subnets, and returns the routes through it. They are valid beside an error.
-func (e *encryption) routes(subnets []remoteSubnet) (wanted []netlink.Route, _ error) {
+func (e *encryption) routes(subnets []remoteSubnet, isBehindRouter func(netip.Addr) (bool, error)) (wanted []netlink.Route, _ error) {
 	link, err := e.ensure()
 	if link == nil || err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (e *encryption) routes(subnets []remoteSubnet) (wanted []netlink.Route, _ e
 			errs = append(errs, fmt.Errorf("node %s: annotation %s: %w", s.peer.Node, wireguard.Annotation, err))
 			continue
 		case owner == "":
-			routed, _ := isBehindRouter(e.node, id.Endpoint.Addr()) // without a route, the peer may still reach this node
+			routed, _ := isBehindRouter(id.Endpoint.Addr()) // without a route, the peer may still reach this node
 			owners[id.PublicKey], peers = s.peer.Node, append(peers, wireguard.Peer{Identity: id, Keepalive: routed})
 		case owner != s.peer.Node:
 			errs = append(errs, fmt.Errorf("node %s has the WireGuard key of node %s: remove its file network/wireguard.key and restart its agent",

@@ -91,8 +91,9 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 	tables := &tables{node: node, wake: wakeups.forTables}
 	n := &Network{
 		cfg: cfg, log: log, node: node, overlay: overlay, wakeups: wakeups, tables: tables, filter: newFilter(cfg, tables),
-		links:   &links{node: node, overlay: overlay, encryption: encryption},
-		peering: &peering{cfg: cfg, node: node, overlay: overlay, encryption: encryption, probers: map[int]*prober{}},
+		links: &links{node: node, overlay: overlay, encryption: encryption},
+		peering: &peering{cfg: cfg, node: node, overlay: overlay, encryption: encryption, probers: map[int]*prober{},
+			routed: map[netip.Addr]bool{}},
 	}
 	for _, s := range cfg.stacks() {
 		n.firewalls = append(n.firewalls, newFirewalls(s, cfg.Warn, log))

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -30,6 +31,8 @@ type overlay struct {
 	node   *node
 	use    Overlay
 	stacks []stack
+	// neighbours are the device's permanent entries by family, as setNeighbours has left them. nil if they are unknown.
+	neighbours map[int][]netlink.Neigh
 }
 
 // overlayMAC follows from a node's address, so that nodes need not tell each other.
@@ -135,13 +138,18 @@ func (o *overlay) make(up netlink.Link) (netlink.Link, error) {
 	return o.node.nl.LinkByName(overlayLink)
 }
 
-func (o *overlay) remove() error { return removeLink(o.node, overlayLink) }
+func (o *overlay) remove() error {
+	o.neighbours = nil
+	return removeLink(o.node, overlayLink)
+}
 
 // setNeighbours tells the overlay where each peer is: its overlay address has a MAC, and the MAC a node.
 func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {
 	index := vx.Attrs().Index
 	key := func(n netlink.Neigh) string { return string(n.IP.To16()) + string(n.HardwareAddr) }
 	var errs []error
+	before := o.neighbours
+	o.neighbours = map[int][]netlink.Neigh{}
 	for _, family := range append(o.node.families(), unix.AF_BRIDGE) {
 		missing := make(map[string]netlink.Neigh, len(subnets))
 		for _, s := range subnets {
@@ -154,8 +162,13 @@ func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {
 			}
 			missing[key(n)] = n
 		}
-		have, err := netdump.Complete(func() ([]netlink.Neigh, error) { return o.node.nl.NeighList(index, family) })
-		errs = append(errs, err)
+		o.neighbours[family] = slices.Collect(maps.Values(missing))
+		have, known := before[family]
+		if !known {
+			var err error
+			have, err = netdump.Complete(func() ([]netlink.Neigh, error) { return o.node.nl.NeighList(index, family) })
+			errs = append(errs, err)
+		}
 		for _, h := range have {
 			if h.State&netlink.NUD_PERMANENT == 0 {
 				continue

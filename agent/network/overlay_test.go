@@ -1,6 +1,7 @@
 package network_test
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -90,5 +91,27 @@ func TestPeerBehindAnIPv6NextHop(t *testing.T) {
 	testkit.Must(t, n.net.SetPeers([]network.Peer{{Node: "peer", NodeIPs: addrs("198.51.100.9"), PodCIDRs: prefixes("10.42.9.0/24")}}))
 	if !usesOverlay(t, n) {
 		t.Error("the node does not use the overlay")
+	}
+}
+
+// Without Run, only a dump could find the route and the neighbour that the test removes.
+func TestAChangeOfOnePeerTouchesNoOtherPeer(t *testing.T) {
+	a, _ := twoNodes(t)
+	peer := func(i int) network.Peer {
+		return network.Peer{Node: fmt.Sprint(i), NodeIPs: addrs(fmt.Sprint("192.0.2.", i)),
+			PodCIDRs: prefixes(fmt.Sprintf("10.42.%d.0/24", i)), Overlay: network.OverlayAlways}
+	}
+	if err := a.net.SetPeers([]network.Peer{peer(7), peer(8)}); err != nil {
+		t.Fatal(err)
+	}
+	a.Shell(t, "ip route del 10.42.7.0/24 && ip neigh del 10.42.7.0 dev vx-holt")
+	if err := a.net.SetPeers([]network.Peer{peer(7), peer(9)}); err != nil {
+		t.Fatal(err)
+	}
+	got := a.Shell(t, "ip route; ip neigh")
+	for subnet, want := range map[string]int{"10.42.7.0": 0, "10.42.8.0": 0, "10.42.9.0": 3} {
+		if strings.Count(got, subnet) != want {
+			t.Errorf("want %s %d times in:\n%s", subnet, want, got)
+		}
 	}
 }

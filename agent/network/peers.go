@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -54,7 +55,10 @@ func (n *Network) SetPeers(peers []Peer) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return errors.Join(append(errs, n.peering.set(valid))...)
+	if n.peering.routes.have == nil || !reflect.DeepEqual(valid, n.peering.subnets) {
+		errs = append(errs, n.peering.set(valid))
+	}
+	return errors.Join(errs...)
 }
 
 // validate refuses a peer that would attract the traffic of others.
@@ -96,11 +100,18 @@ type peering struct {
 
 	subnets []remoteSubnet
 	known   bool // until the peers are known, the routes of the previous agent stay
+
+	// A change of one peer costs no dump and no lookup for the other peers. Run reads the kernel again when it has changed.
+	routes routes              // as the last ensure has left them; zero after a failure
+	routed map[netip.Addr]bool // the results of isBehindRouter
 }
 
-func (pg *peering) set(subnets []remoteSubnet) error {
+func (pg *peering) set(subnets []remoteSubnet) (err error) {
 	pg.subnets = subnets
-	rs, err := listRoutes(pg.node)
+	rs := pg.routes
+	if rs.have == nil {
+		rs, err = pg.read()
+	}
 	if !pg.known {
 		// The previous agent's routes hold the results of its probes.
 		for _, s := range subnets {
@@ -117,6 +128,12 @@ func (pg *peering) set(subnets []remoteSubnet) error {
 		return fmt.Errorf("network: routes to other nodes: %w", err)
 	}
 	return nil
+}
+
+// read lists the kernel's routes, and makes the next ensure list the overlay's neighbours.
+func (pg *peering) read() (routes, error) {
+	pg.routes, pg.overlay.neighbours = routes{}, nil
+	return listRoutes(pg.node)
 }
 
 // ensure routes to each remote subnet.
@@ -140,6 +157,9 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	for family, prober := range pg.probers {
 		prober.setPeers(probed[family]) // after the routes: a peer's probe needs the route back
 	}
+	if pg.routes = rs; err != nil {
+		pg.routes = routes{}
+	}
 	return changed, errors.Join(append(errs, err)...)
 }
 
@@ -150,10 +170,10 @@ func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
 		return encryptedPath, false, nil
 	}
 	settings := []Overlay{pg.cfg.Overlay, s.peer.Overlay}
-	routed, err := isBehindRouter(pg.node, s.nodeIP)
+	routed, err := pg.isBehindRouter(s.nodeIP)
 	if err != nil && s.nodeIP != s.peer.NodeIPs[0] {
 		// Sites that only the primary family connects get the other family through the overlay.
-		if routed, _ = isBehindRouter(pg.node, s.peer.NodeIPs[0]); routed {
+		if routed, _ = pg.isBehindRouter(s.peer.NodeIPs[0]); routed {
 			err = nil
 		}
 	}
@@ -171,10 +191,17 @@ func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
 	return directPath, probe, nil
 }
 
-func isBehindRouter(n *node, a netip.Addr) (bool, error) {
+func (pg *peering) isBehindRouter(a netip.Addr) (bool, error) {
+	if routed, ok := pg.routed[a]; ok {
+		return routed, nil
+	}
 	// FIBMatch ignores a router's redirect, which only one end of a pair may have got.
-	way, err := n.nl.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{FIBMatch: a.Is6()})
-	return len(way) > 0 && (way[0].Gw != nil && !way[0].Gw.IsUnspecified() || way[0].Via != nil || len(way[0].MultiPath) > 0), err
+	way, err := pg.node.nl.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{FIBMatch: a.Is6()})
+	if err != nil {
+		return false, err
+	}
+	pg.routed[a] = len(way) > 0 && (way[0].Gw != nil && !way[0].Gw.IsUnspecified() || way[0].Via != nil || len(way[0].MultiPath) > 0)
+	return pg.routed[a], nil
 }
 
 func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed bool, err error) {
@@ -188,7 +215,7 @@ func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed
 			Table: unix.RT_TABLE_MAIN, Dst: ipnet(s.prefix), Gw: s.nodeIP.AsSlice(), Src: s.local.nodeIP.AsSlice(),
 		})
 	}
-	encrypted, encryptionErr := pg.encryption.routes(byPath[encryptedPath])
+	encrypted, encryptionErr := pg.encryption.routes(byPath[encryptedPath], pg.isBehindRouter)
 	changed, err = rs.reconcile(stale, append(wanted, encrypted...))
 	if len(byPath[overlayPath]) == 0 {
 		overlayErr = pg.overlay.remove()

@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -84,23 +85,24 @@ func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) erro
 	}
 	for protocol, w := range map[int]struct {
 		groups []int
-		wake   func()
+		wake   func(notification []byte)
 	}{
-		unix.NETLINK_ROUTE:     {routing, n.wakeups.forRouting},
-		unix.NETLINK_NETFILTER: {[]int{unix.NFNLGRP_NFTABLES}, n.wakeups.forTables},
+		unix.NETLINK_ROUTE:     {routing, n.wakeups.forNotification},
+		unix.NETLINK_NETFILTER: {[]int{unix.NFNLGRP_NFTABLES}, func([]byte) { n.wakeups.forTables() }},
 	} {
 		socket, err := subscribe(protocol, w.groups)
 		if err != nil {
 			return fmt.Errorf("subscribe to netlink notifications: %w", err)
 		}
 		start(socket, func() {
-			// The content does not matter, so neither does an overflow: repair reads the state itself.
-			var discard [1]byte
+			// Only the headers are read, because repair reads the state itself. The next full pass makes up for an overflow.
+			var headers [unix.SizeofNlMsghdr + unix.SizeofRtMsg]byte
 			for ctx.Err() == nil {
-				if _, err := socket.Read(discard[:]); err != nil {
+				clear(headers[:])
+				if _, err := socket.Read(headers[:]); err != nil {
 					sleep.For(ctx, repairDelay)
 				}
-				w.wake()
+				w.wake(headers[:])
 			}
 		})
 	}
@@ -138,6 +140,20 @@ func subscribe(protocol int, groups []int) (*os.File, error) {
 type wakeups struct {
 	signal  chan struct{}
 	routing atomic.Bool
+	paths   atomic.Bool // the way to a peer's address may have changed
+}
+
+// forNotification takes the headers of a notification of rtnetlink.
+func (w *wakeups) forNotification(headers []byte) {
+	const protocolAt = unix.SizeofNlMsghdr + 5 // rtm_protocol
+	switch kind, own := binary.NativeEndian.Uint16(headers[4:]), headers[protocolAt] == routeProtocol; {
+	case kind == unix.RTM_NEWROUTE && own:
+		return
+	case kind == unix.RTM_DELROUTE && own, kind == unix.RTM_NEWLINK, kind == unix.RTM_DELLINK: // as for each pod
+	default:
+		w.paths.Store(true)
+	}
+	w.forRouting()
 }
 
 func (w *wakeups) forRouting() {
@@ -169,6 +185,9 @@ func (n *Network) reroute(family netip.Addr, node string, filtered bool) {
 // repair is one pass of Run, in the node's namespace. Unless it is full, it reads routes and firewalls only after a change.
 func (n *Network) repair(full bool) error {
 	restored, foreign, err := n.tables.ensure()
+	if full {
+		n.wakeups.paths.Store(true)
+	}
 	if n.wakeups.routing.Swap(false) || full {
 		written, routingErr := n.ensureRouting()
 		restored, err = append(restored, written...), errors.Join(err, routingErr)
@@ -203,7 +222,10 @@ func (n *Network) ensureRouting() (written []string, err error) {
 	if len(uplinks) == 0 { // the loss of one family's address does not stop the repair of the other family
 		return nil, errors.Join(errs...)
 	}
-	rs, err := listRoutes(n.node)
+	if n.wakeups.paths.Swap(false) {
+		clear(n.peering.routed)
+	}
+	rs, err := n.peering.read()
 	if err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func isFixed(r netlink.Route) bool { return r.Type == unix.RTN_LOCAL || r.Type =
 
 func isToPeer(r netlink.Route) bool { return r.Gw != nil }
 
-// routes are the node's routes with routeProtocol, as they were when listRoutes read them.
+// routes are the node's routes with routeProtocol, as listRoutes has read them and reconcile has changed them.
 type routes struct {
 	node *node
 	have map[routeKey]netlink.Route
@@ -105,7 +105,7 @@ func (rs routes) reconcile(kind func(netlink.Route) bool, wanted []netlink.Route
 			errs = append(errs, fmt.Errorf("add the route %s: %w", w.Dst, err))
 			continue
 		}
-		changed = true
+		rs.have[keyOf(w)], changed = w, true
 	}
 	for key, r := range rs.have {
 		if keep[key] || !kind(r) {
@@ -113,7 +113,9 @@ func (rs routes) reconcile(kind func(netlink.Route) bool, wanted []netlink.Route
 		}
 		if err := ignore(rs.node.nl.RouteDel(&r), unix.ESRCH, unix.ENODEV); err != nil {
 			errs = append(errs, fmt.Errorf("remove the route %s: %w", key.dst, err))
+			continue
 		}
+		delete(rs.have, key)
 	}
 	return changed, errors.Join(errs...)
 }
