@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"net/url"
 	"slices"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/nodepeer"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -41,7 +43,8 @@ type cluster struct {
 	api       *client.Client
 	node      string
 	pods      *client.Cache[corev1.Pod, *corev1.Pod]
-	nodes     *client.Cache[corev1.Node, *corev1.Node]
+	own       *client.Cache[corev1.Node, *corev1.Node] // only this node, in full
+	nodes     *client.Cache[corev1.Node, *corev1.Node] // all nodes, with only the fields of nodepeer
 	services  *client.Cache[corev1.Service, *corev1.Service]
 	slices    *client.Cache[discoveryv1.EndpointSlice, *discoveryv1.EndpointSlice]
 	feed      *servicefeed.Feed
@@ -55,10 +58,10 @@ type cluster struct {
 // wakeups has one signal for each loop that depends on a cache. The comments name what raises it.
 type wakeups struct {
 	pods       signal // the pods of the API, and static pods
-	mirrors    signal // the pods of the API, Nodes, and the end of the first lists
+	mirrors    signal // the pods of the API, the own Node, and the end of the first lists
 	peers      signal // Nodes
-	subnet     signal // Nodes
-	nodeStatus signal // Nodes, the node's health, and device plug-ins
+	subnet     signal // the own Node
+	nodeStatus signal // the own Node, the node's health, and device plug-ins
 	volumes    signal // this node's local volumes
 	devices    signal // device plug-ins and DRA drivers
 	hostPorts  signal // the desired pods, their addresses, and the service ranges
@@ -72,11 +75,13 @@ func newCluster(cfg *Config, api *client.Client) *cluster {
 		API: volume.NewAPI(api, name, cfg.data("volumes")),
 		api: api, node: name, wake: wake, log: log, events: recorder.New(api, name, log),
 		pods:     client.NewCache[corev1.Pod](api, podsGVR, "spec.nodeName="+name, raise(wake.pods, wake.mirrors), log),
-		nodes:    client.NewCache[corev1.Node](api, nodesGVR, "", raise(wake.peers, wake.nodeStatus, wake.mirrors, wake.subnet), log),
+		own:      client.NewCache[corev1.Node](api, nodesGVR, "metadata.name="+name, raise(wake.nodeStatus, wake.mirrors, wake.subnet), log),
+		nodes:    client.NewCache[corev1.Node](api, nodesGVR, "", wake.peers.raise, log),
 		services: client.NewCache[corev1.Service](api, servicesGVR, "", func() {}, log),
 		slices:   client.NewCache[discoveryv1.EndpointSlice](api, slicesGVR, "", func() {}, log),
 		volumes:  client.NewCache[corev1.PersistentVolume](api, volumesGVR, localvolume.NodeField+"="+name, wake.volumes.raise, log),
 	}
+	c.nodes.Query = url.Values{nodepeer.Parameter: {nodepeer.View}}
 	c.transfers = &transfer.Service{API: api, Node: name, Dir: cfg.data("volumes"), PodsDir: cfg.paths.Pods(), Log: log}
 	c.Admit = c.transfers.Admit
 	c.feed = servicefeed.New(c.services.Synced(), c.slices.Synced())
@@ -89,6 +94,7 @@ func newCluster(cfg *Config, api *client.Client) *cluster {
 // start begins to watch the API and to write Events. It does not wait for the lists. No observer may be added afterwards.
 func (c *cluster) start(t *tasks) {
 	t.start(c.pods.Run)
+	t.start(c.own.Run)
 	t.start(c.nodes.Run)
 	t.start(c.services.Run)
 	t.start(c.slices.Run)
@@ -109,7 +115,7 @@ func (c *cluster) reclaimVolumes(ctx context.Context) {
 }
 
 // ownNode returns the agent's Node from the cache, or nil.
-func (c *cluster) ownNode() *corev1.Node { return c.nodes.Get("", c.node) }
+func (c *cluster) ownNode() *corev1.Node { return c.own.Get("", c.node) }
 
 // readNode reads the agent's Node from a server.
 func (c *cluster) readNode(ctx context.Context) (*corev1.Node, error) {

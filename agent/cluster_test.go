@@ -9,8 +9,16 @@ import (
 	"sync"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/agent/network/wireguard"
+	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
+	fencing "github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodepeer"
+	"github.com/holt-project/holt/internal/gossip"
 )
 
 // Until it has both lists, an agent that was started again does not know what Services there are.
@@ -43,5 +51,14 @@ func TestServicesAreUsedOnlyWhenComplete(t *testing.T) {
 	wg.Go(func() { view.slices.Run(ctx) })
 	if !<-complete {
 		t.Error("a follower got the Services before their endpoints")
+	}
+}
+
+func TestTheViewOfNodesHasTheAnnotationsThatPeersRead(t *testing.T) {
+	for _, key := range []string{fencing.Annotation, wireguard.Annotation, network.OverlayAnnotation, gossip.PortAnnotation, proxy.TunnelAnnotation} {
+		n := &corev1.Node{}
+		if n.Annotations = map[string]string{key: "value"}; nodepeer.Of(n).Annotations[key] != "value" {
+			t.Errorf("the view lacks %s", key)
+		}
 	}
 }

@@ -41,7 +41,7 @@ func joinCluster(ctx context.Context, cfg *Config) (member, error) {
 	if err != nil {
 		return member{}, err
 	}
-	api, err := id.NewClient()
+	api, err := id.NewClient(serverlist.Order(cfg.Name, cfg.NodeIP, id.Grant.Servers))
 	if err != nil {
 		return member{}, err
 	}
@@ -91,9 +91,9 @@ func followServers(t *tasks, cfg *Config, self member, pool *gossip.Pool, feed *
 	changed, apiService := newSignal(), types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}
 	t.start(func(ctx context.Context) { feed.Follow(ctx, func([]servicefeed.Entry) { changed.raise() }) })
 	t.start(func(ctx context.Context) {
-		serverlist.Follow(ctx, serverlist.Config{NodeIP: cfg.NodeIP, Stored: self.identity.Grant.Servers, Join: cfg.Join,
+		serverlist.Follow(ctx, serverlist.Config{Node: cfg.Name, NodeIP: cfg.NodeIP, Stored: self.identity.Grant.Servers, Join: cfg.Join,
 			Endpoints: func() []*discoveryv1.EndpointSlice { return feed.Get(apiService).Slices }, EndpointsChanged: changed,
-			Gossip: pool, Use: self.api.SetServers, Save: self.identity.SaveServers,
+			Gossip: pool, Use: self.api.SetServers, Return: self.api.Return, Save: self.identity.SaveServers,
 		}, cfg.Log)
 	})
 }

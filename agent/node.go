@@ -76,7 +76,7 @@ func loadWireGuard(cfg *Config, nodeIP netip.Addr) (key wireguard.Key, id wiregu
 
 // reportNode waits until the Nodes are listed, and calls Config.Ready. Then it keeps the Node's status until ctx ends.
 func reportNode(ctx context.Context, cfg *Config, r registration, cluster *cluster, health func() node.Health, images *image.Store) {
-	if !client.AwaitAll(ctx, cluster.nodes.Synced()) {
+	if !client.AwaitAll(ctx, cluster.own.Synced(), cluster.nodes.Synced()) {
 		return
 	}
 	cfg.Log.Info("the node is registered", "node", cfg.Name, "pods", r.podCIDR)

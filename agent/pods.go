@@ -124,11 +124,12 @@ func podResolv(hostFile, domain string, server netip.Addr) func(*corev1.Pod) (st
 
 // newFence makes the fence of this node's pods. It also makes this node a witness for other nodes.
 func newFence(c *cluster, pool *gossip.Pool, renew func(context.Context, types.UID, time.Duration) error) *fence.Fence {
-	cached := func(name string) *corev1.Node { return c.nodes.Get("", name) }
-	pool.Answer(func(claim string) bool { return fencing.Testify(claim, cached) })
+	peer := func(name string) *corev1.Node { return c.nodes.Get("", name) }
+	own := func(name string) *corev1.Node { return c.own.Get("", name) }
+	pool.Answer(func(claim string) bool { return fencing.Testify(claim, peer) })
 	return fence.New(fence.Config{
 		Name: c.node, Node: c.readNode, UpdateNode: node.Via(c.api).Update, Pod: c.readPod,
-		Pods: c.Pods, Nodes: c.nodes.List, Cached: cached, Synced: []<-chan struct{}{c.pods.Synced(), c.nodes.Synced()},
+		Pods: c.Pods, Nodes: c.nodes.List, Cached: own, Synced: []<-chan struct{}{c.pods.Synced(), c.own.Synced(), c.nodes.Synced()},
 		Confirm: func(ctx context.Context, witness, claim string) bool {
 			return pool.Confirm(ctx, gossip.MemberName(pki.RoleAgent, witness), claim)
 		},

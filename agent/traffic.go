@@ -74,7 +74,7 @@ func newSites(cfg *Config, self member, cluster *cluster, desired *desired, tr *
 		Cgroup: SitesCgroup(cfg.CgroupRoot), MemoryLimit: limit, Log: cfg.Log}
 	return sites.New(sites.Config{
 		NodeName: cfg.Name, API: self.api, Services: cluster.feed, Pods: desired.Pods, Node: cluster.ownNode,
-		Synced: []<-chan struct{}{desired.synced, cluster.nodes.Synced(), tr.policies.Ready()},
+		Synced: []<-chan struct{}{desired.synced, cluster.own.Synced(), cluster.nodes.Synced(), tr.policies.Ready()},
 		Guard: sites.Guard{
 			IsPod:     self.identity.Grant.Cluster.ClusterCIDRs().Contains,
 			IsService: func(addr netip.Addr) bool { return tr.network.ServiceRanges().Contains(addr) },

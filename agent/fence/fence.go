@@ -36,7 +36,7 @@ type Config struct {
 	UpdateNode func(context.Context, *corev1.Node) error
 	// Pod reads a pod from the API in the same way as Node.
 	Pod func(ctx context.Context, namespace, name string) (*corev1.Pod, error)
-	// Pods returns this node's pods, Nodes all Nodes, and Cached one Node or nil. They come from caches, which are complete
+	// Pods returns this node's pods, Nodes all Nodes, and Cached its own Node or nil. They come from caches, which are complete
 	// once all of Synced are closed.
 	Pods   func() []*corev1.Pod
 	Nodes  func() []*corev1.Node

@@ -74,8 +74,8 @@ func Open(ctx context.Context, c Config) (*Identity, error) {
 }
 
 // NewClient returns a client with the node's current certificate. It knows the servers of the grant and of Config.Join.
-func (i *Identity) NewClient() (*client.Client, error) {
-	return client.NewFollowing(slices.Concat(i.Grant.Servers, i.cfg.Join), i.ClientTLS, i.cfg.UserAgent)
+func (i *Identity) NewClient(servers []string) (*client.Client, error) {
+	return client.NewFollowing(slices.Concat(servers, i.cfg.Join), i.ClientTLS, i.cfg.UserAgent)
 }
 
 // KeepRenewed renews and saves the certificate before it expires, until ctx ends.

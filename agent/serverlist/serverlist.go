@@ -1,13 +1,17 @@
 package serverlist
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"net/url"
 	"slices"
+	"time"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -23,6 +27,7 @@ type Gossip interface {
 
 // Config says where the servers come from, and where they go. Servers are base URLs.
 type Config struct {
+	Node   string
 	NodeIP netip.Addr
 	// Stored are the servers that the previous agent saved, or that the join granted. Join are the servers of --join.
 	Stored, Join []string
@@ -34,16 +39,23 @@ type Config struct {
 	// Use gives the servers to the client, and Save stores them for the next start.
 	Use  func([]string)
 	Save func([]string) error
+	// Return moves the client to the first of its servers, if that server is ready.
+	Return func(context.Context)
 }
 
-// Follow calls Use and Save after each change, until ctx ends.
+// returnInterval is the mean time between two attempts to return to the preferred server.
+const returnInterval = time.Minute
+
+// Follow calls Use and Save after each change, and Return from time to time, until ctx ends.
 func Follow(ctx context.Context, c Config, log *slog.Logger) {
 	// A server on this machine stays stored while it is down, so that the next agent leaves its gossip port free.
 	local := slices.DeleteFunc(slices.Clone(c.Stored), func(url string) bool { return hostOf(url) != c.NodeIP.String() })
+	back := time.NewTicker(returnInterval/2 + rand.N(returnInterval)) // the agents do not all return at once
+	defer back.Stop()
 	for stored := c.Stored; ; {
 		membersChanged := c.Gossip.Changed()
 		listed, gossiped := serverURLs(c.Endpoints()), serversAt(c.Gossip.Hosts(pki.RoleServer), stored)
-		c.Use(appendMissing(listed, slices.Concat(gossiped, c.Stored, c.Join))) // a server that is down may return
+		c.Use(appendMissing(c.order(listed), slices.Concat(c.order(gossiped), c.order(c.Stored), c.Join))) // a server that is down may return
 		if live := appendMissing(listed, local); len(listed) > 0 && !slices.Equal(live, stored) {
 			stored = live
 			if err := c.Save(stored); err != nil {
@@ -53,11 +65,28 @@ func Follow(ctx context.Context, c Config, log *slog.Logger) {
 		select {
 		case <-c.EndpointsChanged:
 		case <-membersChanged:
+		case <-back.C:
+			c.Return(ctx)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
+
+// Order returns the servers in the order in which a node prefers them. A server on the node's own machine comes first.
+// The others are ranked by rendezvous hashing, so the nodes spread evenly, and so do the nodes of a server that fails.
+func Order(node string, nodeIP netip.Addr, urls []string) []string {
+	rank := func(url string) []byte {
+		if hostOf(url) == nodeIP.String() {
+			return nil
+		}
+		sum := sha256.Sum256([]byte(node + " " + url))
+		return sum[:]
+	}
+	return slices.SortedStableFunc(slices.Values(urls), func(a, b string) int { return bytes.Compare(rank(a), rank(b)) })
+}
+
+func (c Config) order(urls []string) []string { return Order(c.Node, c.NodeIP, urls) }
 
 // appendMissing returns a copy of urls, with the elements of more that it lacks.
 func appendMissing(urls, more []string) []string {

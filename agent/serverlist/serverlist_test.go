@@ -1,11 +1,14 @@
 package serverlist
 
 import (
+	"context"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -62,6 +65,35 @@ func TestTheClientKnowsAllServersAndOnlyLiveOnesAreStored(t *testing.T) {
 		}
 		if len(saved) != 1 || !slices.Equal(saved[0], []string{listed, local}) {
 			t.Errorf("saved %q, want the listed and the local server, once", saved)
+		}
+	})
+}
+
+func TestNodesSpreadOverTheServersAlsoWhenOneFails(t *testing.T) {
+	urls := []string{"https://10.0.0.1:6443", "https://10.0.0.2:6443", "https://10.0.0.3:6443"}
+	pairs := map[[2]string]int{}
+	for i := range 3000 {
+		order := Order(fmt.Sprint("node-", i), netip.MustParseAddr("10.0.1.1"), urls)
+		pairs[[2]string(order)]++
+		if first := Order(fmt.Sprint("node-", i), netip.MustParseAddr("10.0.0.2"), urls)[0]; first != urls[1] {
+			t.Fatalf("an agent beside a server prefers %s", first)
+		}
+	}
+	for pair, n := range pairs {
+		if n < 400 || n > 600 {
+			t.Errorf("%d of 3000 nodes use %s and then %s, want about 500", n, pair[0], pair[1])
+		}
+	}
+}
+
+func TestTheClientReturnsWithin90Seconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		returned := make(chan struct{}, 10)
+		go Follow(t.Context(), Config{Endpoints: func() []*discoveryv1.EndpointSlice { return nil }, Gossip: members{},
+			Use: func([]string) {}, Return: func(context.Context) { returned <- struct{}{} }}, slog.New(slog.DiscardHandler))
+		time.Sleep(90 * time.Second)
+		if n := len(returned); n < 1 || n > 3 {
+			t.Errorf("%d attempts to return", n)
 		}
 	})
 }

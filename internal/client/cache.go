@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/url"
@@ -42,6 +43,8 @@ type pointer[T any] interface {
 type Cache[T any, P pointer[T]] struct {
 	// Optional says that older servers lack the resource. The cache then waits for it quietly. It must be set before Run.
 	Optional bool
+	// Query has further parameters of the list and the watch. It must be set before Run.
+	Query url.Values
 
 	client   *Client
 	resource schema.GroupVersionResource
@@ -139,8 +142,8 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 			c.revision = "" // list again
 		}
 		level := slog.LevelWarn
-		if errors.Is(err, io.EOF) {
-			level = slog.LevelDebug // servers end watches that are old
+		if errors.Is(err, io.EOF) || errors.Is(err, context.Canceled) {
+			level = slog.LevelDebug // servers end watches that are old, and Return moves them
 		}
 		if c.Optional && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
 			level, pause = slog.LevelDebug, absentRetry
@@ -158,8 +161,10 @@ func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 			return false, err
 		}
 	}
+	ctx, cancel := c.client.untilReturn(ctx)
+	defer cancel()
 	q := url.Values{"watch": {"1"}, "resourceVersion": {c.revision}, "allowWatchBookmarks": {"true"}}
-	c.selectFields(q)
+	c.addParameters(q)
 	body, err := c.client.Stream(ctx, Request{Method: http.MethodGet, Path: Path(c.resource, "", "", ""), Query: q.Encode()})
 	if err != nil {
 		return progress, err
@@ -181,7 +186,8 @@ func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 	}
 }
 
-func (c *Cache[T, P]) selectFields(q url.Values) {
+func (c *Cache[T, P]) addParameters(q url.Values) {
+	maps.Copy(q, c.Query)
 	if c.field != "" {
 		q.Set("fieldSelector", c.field)
 	}
@@ -189,7 +195,7 @@ func (c *Cache[T, P]) selectFields(q url.Values) {
 
 func (c *Cache[T, P]) list(ctx context.Context) error {
 	q := url.Values{}
-	c.selectFields(q)
+	c.addParameters(q)
 	var l struct {
 		metav1.ListMeta `json:"metadata"`
 		Items           []P

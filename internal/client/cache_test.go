@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -153,5 +154,38 @@ func TestAnOptionalResourceIsAwaitedQuietly(t *testing.T) {
 		if cache.Run(ctx); !strings.Contains(logged.String(), "level="+want.level) {
 			t.Errorf("after %s, the log has %q", want.reason, &logged)
 		}
+	}
+}
+
+func TestWatchesReturnToTheFirstServerOnceItIsReady(t *testing.T) {
+	c, watched := newCluster(t), make(chan string, 10)
+	var down atomic.Bool
+	serve := func(name string) string {
+		return c.serve(t, func(w http.ResponseWriter, r *http.Request) {
+			switch q := r.URL.Query(); {
+			case name == "first" && down.Load():
+				status(w, http.StatusServiceUnavailable, "ServiceUnavailable")
+			case q.Has("watch"):
+				w.(http.Flusher).Flush()
+				watched <- name + " " + q.Get("view") + " " + q.Get("resourceVersion")
+				<-r.Context().Done()
+			default:
+				fmt.Fprint(w, list("5"))
+			}
+		}).URL
+	}
+	down.Store(true)
+	cl := c.client(t, serve("first"), serve("second"))
+	cache := client.NewCache[corev1.Node](cl, corev1.SchemeGroupVersion.WithResource("nodes"), "", func() {}, slog.New(slog.DiscardHandler))
+	cache.Query = map[string][]string{"view": {"peer"}}
+	go cache.Run(t.Context())
+	if got := <-watched; got != "second peer 5" {
+		t.Fatalf("the first watch is %q", got)
+	}
+	cl.Return(t.Context())
+	down.Store(false)
+	cl.Return(t.Context())
+	if got := <-watched; got != "first peer 5" {
+		t.Errorf("after the return, the watch is %q", got)
 	}
 }

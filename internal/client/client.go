@@ -34,8 +34,12 @@ type Client struct {
 	mu      sync.RWMutex
 	servers []string // base URLs; guarded by mu, replaced and never changed
 	current string   // the server that is asked first: one of servers; guarded by mu
-	http    *http.Client
-	agent   string
+	// stay ends when Return changes the server, and the watches of caches end with it. Both are guarded by mu.
+	stay  context.Context
+	leave context.CancelFunc
+
+	http  *http.Client
+	agent string
 }
 
 // Login supplies the credentials that travel in headers.
@@ -66,6 +70,7 @@ func newClient(servers []string, transport http.RoundTripper, userAgent string) 
 		return nil, errors.New("no server is named")
 	}
 	c := &Client{agent: userAgent, http: &http.Client{Transport: transport, CheckRedirect: noRedirect}}
+	c.stay, c.leave = context.WithCancel(context.Background())
 	c.SetServers(servers)
 	return c, nil
 }
@@ -106,6 +111,37 @@ func (c *Client) failed(server, next string) {
 	if c.current == server && slices.Contains(c.servers, next) {
 		c.current = next
 	}
+}
+
+// Return moves the client and the watches of its caches to the first of its servers, if that server is ready.
+// It is for clients without a Login.
+func (c *Client) Return(ctx context.Context) {
+	first := c.Servers()[0]
+	if c.order()[0] == first {
+		return
+	}
+	noBody, _ := encode(nil) // cannot fail
+	resp, _, err := c.sendTo(ctx, first, Request{Method: http.MethodGet, Path: "/readyz"}, nil, noBody)
+	if err != nil {
+		return
+	}
+	_ = resp.Body.Close() // the status is the answer
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.servers[0] == first {
+		c.leave()
+		c.current = first
+		c.stay, c.leave = context.WithCancel(context.Background())
+	}
+}
+
+// untilReturn returns a context that also ends when Return changes the server.
+func (c *Client) untilReturn(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	stop := context.AfterFunc(c.stay, cancel)
+	return ctx, func() { stop(); cancel() }
 }
 
 // Servers returns the base URLs that the client knows.

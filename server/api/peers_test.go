@@ -2,12 +2,17 @@ package api_test
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/fence"
 )
 
 func TestPodPeersShowOnlyWhatPoliciesNeed(t *testing.T) {
@@ -50,4 +55,63 @@ func TestPodPeersShowOnlyWhatPoliciesNeed(t *testing.T) {
 	}
 	c.must("GET", peers+"/web", "", 405)
 	c.must("DELETE", peers, "", 405)
+}
+
+func TestNodePeersLeaveOutWhatOtherNodesDoNotNeed(t *testing.T) {
+	const nodes, peers = "/api/v1/nodes", "/api/v1/nodes?view=peer"
+	c := newCluster(t)
+	var list corev1.NodeList
+	c.must("GET", peers, "", 200).decode(t, &list)
+	res, err := http.DefaultClient.Do(c.request("GET", peers+"&watch=1&resourceVersion="+list.ResourceVersion, ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	c.must("POST", nodes, `{"apiVersion":"v1","kind":"Node","metadata":{"name":"a","annotations":{"a":"hidden"}}}`, 201)
+	var want []string
+	for _, step := range []struct {
+		path, patch string
+		sent        bool
+	}{
+		{"/status", `{"status":{"conditions":[{"type":"Ready","status":"True","reason":"hidden"}]}}`, true},
+		{"/status", `{"status":{"images":[{"names":["hidden"]}]}}`, false},
+		{"", `{"metadata":{"annotations":{"holt.dev/witnesses":"hidden"}}}`, false},
+		{"", `{"metadata":{"annotations":{"holt.dev/wireguard":"key"}}}`, true},
+		{"", `{"metadata":{"labels":{"zone":"a"}}}`, true},
+		{"", `{"spec":{"podCIDR":"10.42.0.0/24","podCIDRs":["10.42.0.0/24"]}}`, true},
+		{"/status", `{"status":{"addresses":[{"type":"InternalIP","address":"192.0.2.1"}]}}`, true},
+		{"/status", `{"status":{"conditions":[{"type":"Ready","status":"Unknown"}]}}`, true},
+		{"", `{"metadata":{"annotations":{"a":"hidden, but the witnesses need this revision"}}}`, true},
+	} {
+		var n corev1.Node
+		c.must("PATCH", nodes+"/a"+step.path, step.patch, 200, "Content-Type", "application/merge-patch+json").decode(t, &n)
+		if step.sent {
+			want = append(want, n.ResourceVersion)
+		}
+	}
+	c.must("GET", peers, "", 200).decode(t, &list)
+	if n := list.Items[0]; !fence.Lost(&n) || n.Spec.PodCIDR == "" || len(n.Status.Addresses) != 1 || len(n.Status.Images) > 0 {
+		t.Errorf("listed %+v", n)
+	}
+	if c.must("GET", peers+"&labelSelector=zone=b", "", 200).decode(t, &list); len(list.Items) > 0 {
+		t.Errorf("the selector was ignored: %+v", list.Items)
+	}
+	c.must("DELETE", nodes+"/a", "", 200)
+
+	var got []string
+	for lines := bufio.NewScanner(res.Body); lines.Scan() && !strings.Contains(lines.Text(), "DELETED"); {
+		var e struct {
+			Type   string
+			Object corev1.Node
+		}
+		if err := json.Unmarshal(lines.Bytes(), &e); err != nil || strings.Contains(lines.Text(), "hidden") {
+			t.Fatalf("got %s: %v", lines.Text(), err)
+		}
+		if e.Type == "MODIFIED" {
+			got = append(got, e.Object.ResourceVersion)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the watch sent the revisions %v, want %v", got, want)
+	}
 }

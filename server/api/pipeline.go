@@ -11,7 +11,6 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/impersonation"
 )
@@ -144,8 +143,7 @@ func under(path, root string) bool { return path == root || strings.HasPrefix(pa
 
 // resource finds the kind and subresource of a request and serves it.
 func (s *Server) resource(w *responseWriter, r *request, forwarded bool) {
-	if r.info.gvr() == podpeer.Resource {
-		s.podPeers(w, r)
+	if s.serveAgents(w, r) {
 		return
 	}
 	err := s.locateCurrent(w, r)

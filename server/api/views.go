@@ -1,0 +1,160 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"runtime"
+	"sync"
+	"time"
+	"weak"
+
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/storage"
+)
+
+// view is a narrow form of a resource that all agents list and watch. Each version of an object is encoded and compared
+// once, however many agents watch.
+type view struct {
+	resource schema.GroupVersionResource
+	// of returns the narrow form, and whether the view has the object at all.
+	of func(fsm.Value) (narrow any, shown bool)
+	// changed reports whether watchers must learn of a change.
+	changed func(old, now fsm.Value) bool
+
+	items sync.Map // *viewItem by weak.Pointer[fsm.Object]; an item is removed when its object is collected
+}
+
+// viewItem is one version of an object in a view.
+type viewItem struct {
+	data  []byte
+	err   error
+	shown bool
+
+	compare sync.Once
+	changed bool // against the previous version; set by compare
+}
+
+func (v *view) item(o *fsm.Object) *viewItem {
+	key := weak.Make(o)
+	if item, ok := v.items.Load(key); ok {
+		return item.(*viewItem)
+	}
+	narrow, shown := v.of(o.Value)
+	made := &viewItem{shown: shown}
+	made.data, made.err = json.Marshal(narrow)
+	item, raced := v.items.LoadOrStore(key, made)
+	if !raced {
+		runtime.AddCleanup(o, v.items.Delete, any(key))
+	}
+	return item.(*viewItem)
+}
+
+// event translates an event of the resource. The item is nil for a bookmark, and for a change that the view does not show.
+func (v *view) event(e storage.Event) (fsm.EventType, *viewItem) {
+	if e.Type == storage.Bookmark {
+		return e.Type, nil
+	}
+	now := v.item(e.Object)
+	switch was, is := e.Prev != nil && v.item(e.Prev).shown, now.shown && e.Type != fsm.Deleted; {
+	case is && !was:
+		return fsm.Added, now
+	case was && !is:
+		return fsm.Deleted, now
+	case is:
+		if now.compare.Do(func() { now.changed = v.changed(e.Prev.Value, e.Object.Value) }); now.changed {
+			return fsm.Modified, now
+		}
+	}
+	return storage.Bookmark, nil
+}
+
+func (s *Server) serveView(w *responseWriter, r *request, v *view) {
+	r.kind = s.cfg.Kinds.ByResource(v.resource)
+	if r.info.Verb == "watch" {
+		s.streaming(w, r, func() { s.watches.watchView(w, r, v) })
+	} else {
+		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.watches.listView(w, r, v) })
+	}
+}
+
+// listView is linearizable, as the witnesses of the fence need it.
+func (ws *watches) listView(w http.ResponseWriter, r *request, v *view) {
+	ctx, cancel := context.WithTimeout(r.http.Context(), time.Duration(ws.timeout))
+	defer cancel()
+	page, err := ws.store.List(ctx, r.scope(), storage.ListOptions{})
+	if err != nil {
+		ws.out.fail(w, r.http, err)
+		return
+	}
+	segments := [][]byte{fmt.Appendf(nil, `{"metadata":{"resourceVersion":%q},"items":[`, listMeta(page).ResourceVersion)}
+	comma := []byte(",")
+	for _, o := range page.Objects {
+		switch item := v.item(o); {
+		case item.err != nil:
+			ws.out.fail(w, r.http, item.err)
+			return
+		case item.shown && len(segments) == 1:
+			segments = append(segments, item.data)
+		case item.shown:
+			segments = append(segments, comma, item.data)
+		}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	write(w, r.http, http.StatusOK, append(segments, []byte("]}")))
+}
+
+func (ws *watches) watchView(w http.ResponseWriter, r *request, v *view) {
+	ctx, cancel := context.WithTimeout(r.http.Context(), watchTimeout(nil))
+	defer cancel()
+	watcher, err := ws.start(ctx, r, storage.ListOptions{ResourceVersion: r.query.Get("resourceVersion"), AllowWatchBookmarks: true})
+	if err != nil {
+		ws.out.fail(w, r.http, err)
+		return
+	}
+	frames := &frameWriter{out: ws.out, r: r, a: accepted{format: formatJSON}}
+	frames.respond(w)
+	defer frames.close()
+	if err := v.stream(ctx, watcher, frames); inStream(err) {
+		frames.end(err)
+	}
+}
+
+// stream sends events until an error occurs or ctx ends. A change that the view does not show costs no write.
+func (v *view) stream(ctx context.Context, watcher *storage.Watcher, frames *frameWriter) error {
+	const mostSkipped = 100 // then a bookmark keeps the client's revision within the history
+	for skipped, unsent := 0, true; ; {
+		if unsent {
+			if err := frames.flush(); err != nil {
+				return err
+			}
+			unsent = false
+			sleep.For(ctx, breath)
+		}
+		events, err := watcher.Next(ctx)
+		if err != nil {
+			return err
+		}
+		for _, e := range events {
+			kind, item := v.event(e)
+			switch skipped++; {
+			case item != nil && item.err != nil:
+				err = item.err
+			case item != nil:
+				err = frames.frame(kind, item.data)
+			case e.Type == storage.Bookmark || skipped >= mostSkipped:
+				err = frames.frame(kind, fmt.Appendf(nil, `{"metadata":{"resourceVersion":"%d"}}`, e.Revision))
+			default:
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			skipped, unsent = 0, true
+		}
+	}
+}
