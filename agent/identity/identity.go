@@ -73,7 +73,7 @@ func Open(ctx context.Context, c Config) (*Identity, error) {
 	return &Identity{Holder: holder, Grant: grant, cfg: c, stored: grant}, nil
 }
 
-// NewClient returns a client with the node's current certificate. It knows the servers of the grant and of Config.Join.
+// NewClient returns a client with the node's current certificate. It knows the given servers, and then those of Config.Join.
 func (i *Identity) NewClient(servers []string) (*client.Client, error) {
 	return client.NewFollowing(slices.Concat(servers, i.cfg.Join), i.ClientTLS, i.cfg.UserAgent)
 }
