@@ -9,6 +9,9 @@
 // and 21 MB, so schema.bin holds a compact form, with Scale added. A test compares the two, and rewrites the file when
 // run with -update.
 //
+// The library takes longer than all the rest of a write. So its results are cached by the shape of the update (cache.go,
+// shape.go), and a test compares cached results with the library's.
+//
 // Invariants:
 //
 //   - An object without managedFields is untracked until its first apply. That apply assigns the existing fields to

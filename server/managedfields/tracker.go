@@ -18,6 +18,7 @@ import (
 type Tracker struct {
 	mu       sync.Mutex
 	managers map[part]*managedfields.FieldManager // made when first needed
+	updates  updateCache
 }
 
 // part is a kind, or one of its subresources.
@@ -47,11 +48,16 @@ func (t *Tracker) update(k *kinds.Kind, subresource string, live, obj fsm.Value,
 		before.GetObjectKind().SetGroupVersionKind(k.GVK)
 	}
 	m, err := t.manager(k, subresource)
-	if err == nil {
-		err = guarded(func() error {
-			_, err := m.Update(before, obj, manager)
-			return err
-		})
+	track := func() error {
+		_, err := m.Update(before, obj, manager)
+		return err
+	}
+	switch {
+	case err != nil:
+	case k.Custom != nil:
+		err = guarded(track)
+	default:
+		err = guarded(func() error { return t.updates.update(part{k.GVK, subresource}, before, obj, manager, track) })
 	}
 	if err != nil {
 		obj.SetManagedFields(before.GetManagedFields())
