@@ -311,3 +311,19 @@ func TestClosedServer(t *testing.T) {
 		t.Error("Propose succeeded")
 	}
 }
+
+func TestFollowersApplyWithoutTheCommitTimer(t *testing.T) {
+	c := newCluster(t, 3, func(c *consensus.Config) {
+		steady(c)
+		c.Timing.Commit = time.Hour
+	})
+	followers := c.followers()
+	for _, name := range []string{"a", "b", "c"} {
+		revision := c.write(create(t, name, "1"))[0].Object.Revision
+		for _, f := range followers {
+			if err := f.store.WaitRevision(c.ctx(), revision); err != nil {
+				t.Fatalf("%s has not applied %s: %v", f.name, name, err)
+			}
+		}
+	}
+}

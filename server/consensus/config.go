@@ -41,8 +41,8 @@ type Timing struct {
 	Lease time.Duration
 	// Request bounds every wait whose context has no deadline. Default 10 s.
 	Request time.Duration
-	// Commit is how long a follower of an idle leader waits to hear that an entry is committed, at most twice. It is
-	// the delay of watches on followers; reads do not wait for it. Default 20 ms.
+	// Commit is how often an idle leader repeats its commit index, at most twice as long. A follower waits for it only
+	// after a lost announcement or a change of members. Default 20 ms.
 	Commit time.Duration
 	// Audit is how often this server compares its state with the others'. Default 10 s.
 	Audit time.Duration

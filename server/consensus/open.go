@@ -122,7 +122,7 @@ func (s *Server) assemble(logs raft.LogStore) *answerer {
 		trans: s.engine.trans, raft: s.engine.raft, capabilities: CapabilitiesOf(s.store)}
 	s.reads = newReads(s.members, s.store, logs)
 	s.proposer = newProposer(s.leadership, &kindGate{members: s.members, store: s.store, logs: logs, needs: s.cfg.Needs,
-		agreed: map[string]uint64{}})
+		agreed: map[string]uint64{}}, s.engine.trans.commits)
 	s.handover = &handover{life: s.life, leadership: s.leadership, members: s.members, peers: peers,
 		proposer: s.proposer, trans: s.engine.trans, raft: s.engine.raft}
 	s.detector = &leaderFailureDetector{life: s.life, leadership: s.leadership, members: s.members, handover: s.handover}

@@ -35,6 +35,7 @@ type proposer struct {
 	raft       *raft.Raft
 	queue      *queue
 	gate       *kindGate
+	commits    *announcer
 
 	sending turn // taken while an entry is on its way, or kept back
 }
@@ -42,8 +43,9 @@ type proposer struct {
 // hold waits for the entry that is on its way, and keeps the next one back until release.
 func (p *proposer) hold() (release func()) { return p.sending.take() }
 
-func newProposer(l *leadership, gate *kindGate) *proposer {
-	return &proposer{life: l.life, leadership: l, raft: l.raft, queue: newQueue(), gate: gate, sending: newTurn()}
+func newProposer(l *leadership, gate *kindGate, commits *announcer) *proposer {
+	return &proposer{life: l.life, leadership: l, raft: l.raft, queue: newQueue(), gate: gate, commits: commits,
+		sending: newTurn()}
 }
 
 func (p *proposer) propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
@@ -119,9 +121,11 @@ func (p *proposer) loop() {
 		case <-p.life.ctx.Done():
 			return
 		}
+		resume := p.commits.postpone()
 		for batch := p.queue.take(); len(batch) > 0; batch = p.queue.take() {
 			p.send(batch)
 		}
+		resume()
 	}
 }
 
@@ -183,6 +187,7 @@ func (p *proposer) command(ctx context.Context, c fsm.Encoder) (fsm.Result, erro
 			return fsm.Result{}, err
 		}
 	}
+	defer p.commits.postpone()()
 	results, err := p.apply(ctx, data, 1)
 	if err != nil {
 		return fsm.Result{}, err

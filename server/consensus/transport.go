@@ -22,6 +22,8 @@ type transport struct {
 	stop  chan struct{}
 	once  sync.Once
 
+	commits *announcer
+
 	mu     sync.Mutex
 	pulses map[raft.ServerID]*pulse // guarded by mu
 	// transfers are the snapshots on their way; guarded by mu.
@@ -39,6 +41,7 @@ func newTransport(inner libraryTransport, logs raft.LogStore, limit int64) *tran
 	t := &transport{inner: inner, limit: limit, stop: make(chan struct{}), pulses: map[raft.ServerID]*pulse{},
 		transfers: map[*raft.InstallSnapshotRequest]bool{}}
 	t.in = newIncoming(inner.Consumer(), logs, t.stop)
+	t.commits = &announcer{committed: t.committed, send: t.announce, followers: map[raft.ServerID]*uninformed{}}
 	return t
 }
 
@@ -93,6 +96,9 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 			return err
 		})
 	})
+	if err == nil && resp.Success {
+		t.commits.accepted(id, to, args)
+	}
 	if err == nil && (resp.Success || resp.Term > args.Term) {
 		pulse.address.answered(t.stop)
 	}
@@ -237,6 +243,7 @@ func (t *transport) Close() error {
 	t.interrupt()
 	err := t.inner.Close()
 	t.in.wg.Wait()
+	t.commits.close()
 	return err
 }
 

@@ -1,0 +1,113 @@
+package consensus
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// announcer tells followers of a commit that no further entry will tell them of. The library would wait for its
+// CommitTimeout. An announcement is an AppendEntries without entries, so every release understands it. A lost
+// announcement is not repeated, because the library's timer still runs.
+type announcer struct {
+	// committed returns the commit index if this server leads in term, and zero otherwise.
+	committed func(term uint64) uint64
+	send      func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest)
+	wg        sync.WaitGroup
+
+	mu        sync.Mutex
+	followers map[raft.ServerID]*uninformed // guarded by mu, like the rest; a follower leaves once it knows all
+	proposing int                           // the callers of postpone
+	closed    bool
+}
+
+// uninformed is a follower that has entries and does not know yet that they are committed.
+type uninformed struct {
+	address raft.ServerAddress
+	// known names the follower's last entry as the previous one, and has the commit index that the follower was sent.
+	known   raft.AppendEntriesRequest
+	sending bool
+}
+
+// accepted notes a message that the follower has accepted.
+func (a *announcer) accepted(id raft.ServerID, address raft.ServerAddress, m *raft.AppendEntriesRequest) {
+	known := *m
+	if n := len(m.Entries); n > 0 {
+		known.PrevLogEntry, known.PrevLogTerm, known.Entries = m.Entries[n-1].Index, m.Entries[n-1].Term, nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	f := a.followers[id]
+	if f == nil {
+		f = &uninformed{}
+		a.followers[id] = f
+	}
+	f.address, f.known = address, known
+	a.announce(id, f)
+}
+
+// postpone holds announcements back while entries are proposed, because each entry carries the commit index.
+func (a *announcer) postpone() (resume func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.proposing++
+	return func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.proposing--
+		for id, f := range a.followers {
+			a.announce(id, f)
+		}
+	}
+}
+
+// announce sends the commit index if it is news to the follower. One announcement to a follower is in flight at a time.
+// The caller holds mu.
+func (a *announcer) announce(id raft.ServerID, f *uninformed) {
+	if a.closed || a.proposing > 0 || f.sending {
+		return
+	}
+	if f.known.LeaderCommitIndex >= f.known.PrevLogEntry {
+		delete(a.followers, id)
+		return
+	}
+	commit := min(a.committed(f.known.Term), f.known.PrevLogEntry)
+	if commit <= f.known.LeaderCommitIndex {
+		return
+	}
+	f.known.LeaderCommitIndex, f.sending = commit, true
+	address, m := f.address, f.known
+	a.wg.Go(func() {
+		a.send(id, address, &m)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		f.sending = false
+		a.announce(id, f)
+	})
+}
+
+// close waits for the announcements in flight, and lets no other begin.
+func (a *announcer) close() {
+	a.mu.Lock()
+	a.closed = true
+	a.mu.Unlock()
+	a.wg.Wait()
+}
+
+// committed implements announcer.committed. It reads the index before the term: a later leader's commit index may
+// cover other entries than those that the follower has accepted.
+func (t *transport) committed(term uint64) uint64 {
+	r := t.in.raft.Load()
+	if r == nil {
+		return 0
+	}
+	if commit := r.CommitIndex(); r.State() == raft.Leader && r.CurrentTerm() == term {
+		return commit
+	}
+	return 0
+}
+
+// announce implements announcer.send. The library's own messages meet the same failure or newer term, and handle it.
+func (t *transport) announce(id raft.ServerID, to raft.ServerAddress, m *raft.AppendEntriesRequest) {
+	_ = t.inner.AppendEntries(id, destination(id, to), m, &raft.AppendEntriesResponse{})
+}
