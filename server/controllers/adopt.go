@@ -10,7 +10,7 @@ import (
 
 // Claim returns the objects of a resource that belong to owner: those that it controls and that match its selector.
 // It plans the adoption of matching orphans and the release of what no longer matches, as Kubernetes does; both
-// count from the next plan on.
+// count from the next plan on. The resource must have the index kinds.ByOrphan.
 func Claim(v fsm.View, p *Plan, resource string, owner fsm.Value, ref metav1.OwnerReference, sel labels.Selector) []*fsm.Object {
 	return ClaimMembers(v, p, resource, owner, ref, sel, func(fsm.Value) bool { return true })
 }
@@ -32,9 +32,8 @@ func ClaimMembers(v fsm.View, p *Plan, resource string, owner fsm.Value, ref met
 	if owner.GetDeletionTimestamp() != nil || sel.Empty() {
 		return mine
 	}
-	for o := range v.List(resource, owner.GetNamespace()) {
-		if metav1.GetControllerOfNoCopy(o.Value) == nil && o.Value.GetDeletionTimestamp() == nil &&
-			sel.Matches(labels.Set(o.Value.GetLabels())) && member(o.Value) {
+	for o := range v.ByIndex(resource, kinds.ByOrphan, owner.GetNamespace()) {
+		if o.Value.GetDeletionTimestamp() == nil && sel.Matches(labels.Set(o.Value.GetLabels())) && member(o.Value) {
 			adopted := o.Value.DeepCopyObject().(fsm.Value)
 			adopted.SetOwnerReferences(append(adopted.GetOwnerReferences(), ref))
 			p.Update(resource, adopted)

@@ -57,12 +57,21 @@ type Plan struct {
 	Changes []Change
 	// Again, unless zero, is when the key must be planned again although nothing changed.
 	Again time.Time
+	// Rest is how long the key's next plan waits at least. The changes of that time then cost one plan. See RestAfter.
+	Rest time.Duration
 	// Next are other keys that must be planned because of this plan.
 	Next []fsm.Key
 	// Refused, unless nil, plans what follows when an object was refused that this plan creates: by a quota, say. It is
 	// called with a view of after the changes and the first refusal, and must be pure as well.
 	Refused func(v fsm.View, err error) Plan
 }
+
+// RestAfter returns the Rest of a plan that has read so many pods. Each pod's change asks for such a plan, so without a rest
+// the cost of a rollout grows with the square of its pods.
+func RestAfter(pods int) time.Duration { return min(time.Duration(pods)*20*time.Microsecond, MaxRest) }
+
+// MaxRest bounds the Rest of a plan.
+const MaxRest = time.Second
 
 // Change is one write.
 type Change struct {

@@ -20,6 +20,8 @@ const (
 	// A namespace that has used one of these in a step continues in the next step, so other namespaces get their turn between.
 	mostChanges  = 2000
 	mostPlanning = 100 * time.Millisecond
+	// leastRest is the shortest Rest that is worth a timer.
+	leastRest = time.Millisecond
 )
 
 // share is what a namespace has used of a step.
@@ -73,6 +75,7 @@ type loop struct {
 	dirty    dirtyKeys             // to be planned now
 	timers   timers                // to be planned later
 	failures map[fsm.Key]int       // in a row
+	rests    map[fsm.Key]time.Time // until when a key is not planned
 	failed   int                   // plans that the meter has not counted yet
 	seen     uint64
 	woken    <-chan struct{}
@@ -82,6 +85,7 @@ type loop struct {
 func (l *loop) sweep() {
 	v := l.store.View()
 	l.watches, l.dirty, l.timers, l.failures = map[string]*fsm.Watch{}, dirtyKeys{}, timers{}, map[fsm.Key]int{}
+	l.rests = map[fsm.Key]time.Time{}
 	l.listen()
 	if l.Begin != nil {
 		l.Begin()
@@ -159,6 +163,7 @@ func (l *loop) step(ctx context.Context) {
 	v, now := l.store.View(), time.Now()
 	l.mark(l.timers.due(now))
 	l.background.postpone(l.dirty)
+	l.postponeResting(now)
 	planned := l.dirty
 	l.dirty = dirtyKeys{}
 	l.Meter.Due(len(planned))
@@ -177,6 +182,9 @@ func (l *loop) step(ctx context.Context) {
 		p := l.Plan(v, k, now)
 		shares[k.Namespace] = share{used.changes + len(p.Changes), used.time + time.Since(began)}
 		l.timers.set(k, p.again(now))
+		if p.Rest >= leastRest {
+			l.rests[k] = now.Add(p.Rest)
+		}
 		l.mark(p.Next)
 		if plan := (Planned{k, p}); slow != nil && slow.MayWait(p.Changes) {
 			l.background.start(k, func() written { return l.write(ctx, []Planned{plan})[0] })
@@ -187,6 +195,18 @@ func (l *loop) step(ctx context.Context) {
 	l.settleAll(ctx, l.write(ctx, plans), now)
 	l.Meter.Planned(len(planned)-postponed, l.failed, time.Since(now))
 	l.failed = 0
+}
+
+// postponeResting replaces the dirty keys that rest with timers.
+func (l *loop) postponeResting(now time.Time) {
+	for k, until := range l.rests {
+		if _, dirty := l.dirty[k]; !until.After(now) {
+			delete(l.rests, k)
+		} else if dirty {
+			delete(l.dirty, k)
+			l.timers.set(k, until) // the plan at that time sets the key's own timer anew
+		}
+	}
 }
 
 // write carries out the plans. It uses only the loop's constant fields, so any goroutine may call it.

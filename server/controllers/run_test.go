@@ -95,6 +95,25 @@ func run(t *testing.T, c *ct.Cluster, ctl controllers.Controller, w controllers.
 	synctest.Wait()
 }
 
+func TestARestingKeyIsPlannedOnceForAllItsChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := ct.New(t)
+		c.Create(config("a"))
+		r := &recorder{plan: func(fsm.View, fsm.Key, time.Time) controllers.Plan { return controllers.Plan{Rest: time.Second} }}
+		began := time.Now()
+		run(t, c, r.controller(), c.Writer)
+		c.Delete(ct.Get[*corev1.ConfigMap](c, "a"))
+		for _, name := range []string{"a", "b"} {
+			synctest.Wait()
+			c.Create(config(name))
+		}
+		<-time.After(time.Minute)
+		if want := []time.Time{began, began, began.Add(time.Second)}; r.count("a") != 2 || !slices.Equal(r.times(), want) {
+			t.Errorf("planned %v at %v", r.planned, r.times())
+		}
+	})
+}
+
 func TestSweepsAtTheStartAndFollowsEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := ct.New(t)

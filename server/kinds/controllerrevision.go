@@ -28,6 +28,7 @@ func controllerRevision() *Kind {
 			return apivalidation.ValidateImmutableField(obj.(*appsv1.ControllerRevision).Data,
 				old.(*appsv1.ControllerRevision).Data, field.NewPath("data"))
 		},
+		Indexes: map[string]fsm.IndexFunc{ByOrphan: orphanIn},
 		Columns: []metav1.TableColumnDefinition{
 			column("Controller", "string", "Controller of the object"),
 			column("Revision", "string", appsv1.ControllerRevision{}.SwaggerDoc()["revision"]),

@@ -73,6 +73,8 @@ func pod() *Kind {
 			ByNode:          func(obj fsm.Value) []string { return []string{obj.(*corev1.Pod).Spec.NodeName} },
 			ByClaim:         inNamespace(podrules.VolumeClaims),
 			ByResourceClaim: inNamespace(podrules.ResourceClaims),
+			ByOrphan:        orphanIn,
+			byLabel:         labelValues,
 		},
 		Columns: podColumns(),
 		Row:     podRow,

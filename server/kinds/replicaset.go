@@ -52,6 +52,7 @@ func replicaSet() *Kind {
 		Fields: func(obj fsm.Value) fields.Set {
 			return fields.Set{"status.replicas": strconv.Itoa(int(obj.(*appsv1.ReplicaSet).Status.Replicas))}
 		},
+		Indexes: map[string]fsm.IndexFunc{ByOrphan: orphanIn},
 		Columns: append([]metav1.TableColumnDefinition{
 			column("Desired", "integer", appsv1.ReplicaSetSpec{}.SwaggerDoc()["replicas"]),
 			column("Current", "integer", appsv1.ReplicaSetStatus{}.SwaggerDoc()["replicas"]),

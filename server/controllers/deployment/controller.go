@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
@@ -58,6 +59,8 @@ type observed struct {
 	all  []*appsv1.ReplicaSet // claimed, oldest first
 	new  *appsv1.ReplicaSet   // of the present template; nil if it is not there yet
 	old  []*appsv1.ReplicaSet // all but new, oldest first
+	// counts has the result of count for each ReplicaSet.
+	counts map[types.UID]podCounts
 }
 
 // rollout plans the next step from what is observed.
@@ -79,7 +82,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		return p // refused by validation; nothing can be selected
 	}
 	ref := *metav1.NewControllerRef(d, appsv1.SchemeGroupVersion.WithKind("Deployment"))
-	state := &observed{view: v, now: now, d: d}
+	state := &observed{view: v, now: now, d: d, counts: map[types.UID]podCounts{}}
 	claimed := controllers.Claim(v, &p, replicaSets, d, ref, sel)
 	if len(p.Changes) > 0 {
 		return p // the next plan counts on what was adopted and released
@@ -92,6 +95,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		(&rollout{d, state, &p}).step(ref)
 	}
 	(&report{d, state, &p}).writeStatus()
+	p.Rest = controllers.RestAfter(int(d.Status.Replicas))
 	return p
 }
 
@@ -137,24 +141,32 @@ func (r *rollout) step(ref metav1.OwnerReference) {
 // that are not go first. It looks at the pods, because the ReplicaSet's status may be older than they. How long they must
 // have been ready is for the ReplicaSet to say: it may be older than what the Deployment says now.
 func (r *observed) available(rs *appsv1.ReplicaSet) int32 {
-	var n int32
-	for _, pod := range r.pods(rs) {
-		if podutil.Active(pod) && podutil.Available(pod, rs.Spec.MinReadySeconds, r.now) {
-			n++
-		}
-	}
-	return min(n, *rs.Spec.Replicas)
+	return min(r.count(rs).available, *rs.Spec.Replicas)
 }
 
 // held counts the pods that a ReplicaSet has or is about to have, whichever is more.
 func (r *observed) held(rs *appsv1.ReplicaSet) int32 {
-	var n int32
+	return max(r.count(rs).active, *rs.Spec.Replicas)
+}
+
+type podCounts struct{ active, available int32 }
+
+// count reads the pods of a ReplicaSet once in a plan.
+func (r *observed) count(rs *appsv1.ReplicaSet) podCounts {
+	n, counted := r.counts[rs.UID]
+	if counted {
+		return n
+	}
 	for _, pod := range r.pods(rs) {
-		if podutil.Active(pod) {
-			n++
+		if !podutil.Active(pod) {
+			continue
+		}
+		if n.active++; podutil.Available(pod, rs.Spec.MinReadySeconds, r.now) {
+			n.available++
 		}
 	}
-	return max(n, *rs.Spec.Replicas)
+	r.counts[rs.UID] = n
+	return n
 }
 
 // pods returns the pods that a ReplicaSet controls, also those that terminate.

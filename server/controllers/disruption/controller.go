@@ -8,7 +8,6 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
@@ -101,10 +100,8 @@ func (k *count) recount() error {
 		return err
 	}
 	var all []*corev1.Pod
-	for o := range k.view.List(pods, k.budget.Namespace) {
-		if sel.Matches(labels.Set(o.Value.GetLabels())) {
-			all = append(all, o.Value.(*corev1.Pod))
-		}
+	for o := range kinds.SelectedPods(k.view, k.budget.Namespace, sel) {
+		all = append(all, o.Value.(*corev1.Pod))
 	}
 	expected, desired, err := k.wanted(all)
 	if err != nil {

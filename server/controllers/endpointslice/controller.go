@@ -1,6 +1,8 @@
 package endpointslice
 
 import (
+	"bytes"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -52,8 +54,8 @@ func selectingServices(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// selects reports whether the Service's pods are ours to find and this is one of them. It is asked for every pod of the
-// namespace, so it makes no selector.
+// selects reports whether the Service's pods are ours to find and this is one of them. It is asked for each change
+// of a pod, so it makes no selector.
 func selects(s *corev1.Service, set map[string]string) bool {
 	if !finds(s) {
 		return false
@@ -84,8 +86,10 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 			present[slice.Name] = slice
 		}
 	}
+	endpoints := 0
 	if lives {
 		for _, want := range desired(v, stored.Value.(*corev1.Service), present) {
+			endpoints += len(want.Endpoints)
 			apply(&p, present[want.Name], want)
 			delete(present, want.Name)
 		}
@@ -95,8 +99,20 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 			p.Delete(resource, slice)
 		}
 	}
+	p.Rest = controllers.RestAfter(costOfEndpoint * endpoints)
+	if len(p.Changes) > 0 { // each node gets each slice
+		nodes := 0
+		for range v.List("nodes", "") {
+			nodes++
+		}
+		p.Rest = controllers.RestAfter(costOfEndpoint*endpoints + costOfNode*nodes)
+	}
 	return p
 }
+
+// What an endpoint and the sending of a change to a node cost, in pods that a plan reads. So with 2,500 nodes or 5,000 endpoints,
+// a Service's slices change once a second at most. The first change after a quiet time is never delayed.
+const costOfEndpoint, costOfNode = 10, 20
 
 // apply plans the way from a slice, nil if there is none, to the wanted one.
 func apply(p *controllers.Plan, have, want *discoveryv1.EndpointSlice) {
@@ -104,13 +120,25 @@ func apply(p *controllers.Plan, have, want *discoveryv1.EndpointSlice) {
 		p.Create(resource, want)
 		return
 	}
-	if equality.Semantic.DeepEqual(have.Endpoints, want.Endpoints) && equality.Semantic.DeepEqual(have.Ports, want.Ports) &&
+	if slices.EqualFunc(have.Endpoints, want.Endpoints, sameEndpoint) && equality.Semantic.DeepEqual(have.Ports, want.Ports) &&
 		equality.Semantic.DeepEqual(have.Labels, want.Labels) {
 		return
 	}
 	next := have.DeepCopy()
 	next.Endpoints, next.Ports, next.Labels = want.Endpoints, want.Ports, want.Labels
 	p.Update(resource, next)
+}
+
+// sameEndpoint compares the encodings, which is many times faster than reflection.
+func sameEndpoint(a, b discoveryv1.Endpoint) bool {
+	var first, second [512]byte
+	return bytes.Equal(encode(first[:], &a), encode(second[:], &b))
+}
+
+func encode(buffer []byte, e *discoveryv1.Endpoint) []byte {
+	buffer = slices.Grow(buffer[:0], e.Size())[:e.Size()]
+	_, _ = e.MarshalToSizedBuffer(buffer) // the buffer has the size
+	return buffer
 }
 
 func owner(s *corev1.Service) metav1.OwnerReference {

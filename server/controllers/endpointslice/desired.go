@@ -1,6 +1,7 @@
 package endpointslice
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
@@ -12,12 +13,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 // maxEndpoints is how many endpoints one slice holds, as in Kubernetes.
@@ -59,24 +62,24 @@ func podIP(pod *corev1.Pod, family corev1.IPFamily) string {
 
 func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 	byKey := map[string]*group{}
-	for o := range v.List("pods", s.Namespace) {
+	var numbers []byte // of the pod's ports, which decide its group
+	for o := range kinds.SelectedPods(v, s.Namespace, labels.SelectorFromValidatedSet(s.Spec.Selector)) {
 		pod := o.Value.(*corev1.Pod)
-		if !selects(s, pod.Labels) || podrules.HasEnded(pod) {
-			continue
-		}
 		ip := podIP(pod, family)
-		if ip == "" {
+		if ip == "" || podrules.HasEnded(pod) {
 			continue
 		}
-		ports := resolve(s, pod)
-		data, err := json.Marshal(ports)
-		if err != nil {
-			continue // numbers and names: cannot fail
+		numbers = numbers[:0]
+		for _, p := range s.Spec.Ports {
+			number, _ := target(p, pod)
+			numbers = binary.BigEndian.AppendUint32(numbers, uint32(number))
 		}
-		g, ok := byKey[string(data)]
+		g, ok := byKey[string(numbers)]
 		if !ok {
+			ports := resolve(s, pod)
+			data, _ := json.Marshal(ports) // numbers and names cannot fail
 			g = &group{family: family, key: string(data), ports: ports}
-			byKey[g.key] = g
+			byKey[string(numbers)] = g
 		}
 		g.eps = append(g.eps, endpoint(v, s, pod, ip))
 	}
@@ -89,7 +92,7 @@ func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 // pack distributes the endpoints over slices. An endpoint stays in its slice. New endpoints fill the existing slices first,
 // and then new slices.
 func (g *group) pack(s *corev1.Service, present map[string]*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice {
-	left := map[string]discoveryv1.Endpoint{}
+	left := make(map[string]discoveryv1.Endpoint, len(g.eps))
 	for _, e := range g.eps {
 		left[string(e.TargetRef.UID)] = e
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holt-project/holt/server/kinds"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -93,10 +94,8 @@ func (t *turn) propose() (replicas int32, metric string, err error) {
 		t.set(autoscalingv2.ScalingActive, corev1.ConditionFalse, "InvalidSelector", "the HPA target's scale is missing a selector")
 		return 0, "", fmt.Errorf("selector is required")
 	}
-	for o := range t.view.List("pods", t.hpa.Namespace) {
-		if pod := o.Value.(*corev1.Pod); selector.Matches(labels.Set(pod.Labels)) {
-			t.pods = append(t.pods, pod)
-		}
+	for o := range kinds.SelectedPods(t.view, t.hpa.Namespace, selector) {
+		t.pods = append(t.pods, o.Value.(*corev1.Pod))
 	}
 	var first *unreadable
 	invalid := 0

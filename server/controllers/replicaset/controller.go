@@ -82,6 +82,7 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		r.scale()
 	}
 	r.writeStatus()
+	p.Rest = controllers.RestAfter(len(claimed))
 	return p
 }
 
