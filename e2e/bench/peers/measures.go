@@ -88,7 +88,7 @@ func (v *visit) addRate(what string, r work.Rate) {
 	v.table.Add(what+": CPU time for each", v.side, figures.Seconds, r.Each(r.CPU))
 }
 
-// write creates ConfigMaps, and then gets and patches them.
+// write creates ConfigMaps, and then gets, updates and patches them.
 func (v *visit) write(ctx context.Context) error {
 	created, err := v.rate(ctx, "creates", working.CreateConfigMap)
 	if err != nil {
@@ -97,7 +97,10 @@ func (v *visit) write(ctx context.Context) error {
 	if _, err := v.rate(ctx, "gets", func(n int64) work.Request { return working.Get(n % created) }); err != nil {
 		return err
 	}
-	// No two generations are the same, so every patch changes something.
+	// No two generations are the same, so every update and every patch changes something.
+	if _, err := v.rate(ctx, "updates", func(n int64) work.Request { return working.UpdateConfigMap(n%created, 1+n) }); err != nil {
+		return err
+	}
 	_, err = v.rate(ctx, "patches", func(n int64) work.Request { return working.PatchConfigMap(n%created, -1-n) })
 	return err
 }

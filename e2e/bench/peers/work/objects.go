@@ -50,9 +50,18 @@ func (o Objects) List(accept string) Request {
 
 // CreateConfigMap makes one of 1 KiB.
 func (o Objects) CreateConfigMap(n int64) Request {
-	body := fmt.Appendf(make([]byte, 0, 2*payload),
-		`{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s"},"data":{"generation":"0","config":%s}}`, o.name(n), quoted)
-	return Request{Method: http.MethodPost, Path: o.Path, Type: JSON, Body: body}
+	return Request{Method: http.MethodPost, Path: o.Path, Type: JSON, Body: o.configMap(n, 0)}
+}
+
+// UpdateConfigMap replaces a ConfigMap by another generation. It has no resourceVersion, so the client needs no get.
+func (o Objects) UpdateConfigMap(n, generation int64) Request {
+	return Request{Method: http.MethodPut, Path: o.path(n), Type: JSON, Body: o.configMap(n, generation)}
+}
+
+func (o Objects) configMap(n, generation int64) []byte {
+	return fmt.Appendf(make([]byte, 0, 2*payload),
+		`{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s"},"data":{"generation":"%d","config":%s}}`,
+		o.name(n), generation, quoted)
 }
 
 // PatchConfigMap makes another generation of one by a merge patch: servers skip patches that change nothing.

@@ -106,7 +106,7 @@ func TestRequestsAreWhatServersExpect(t *testing.T) {
 	f := &fake{}
 	c := serve(t, f, 1).Clients[0]
 	for _, r := range []work.Request{
-		objects.CreateConfigMap(1), objects.PatchConfigMap(1, 3), objects.Get(1),
+		objects.CreateConfigMap(1), objects.UpdateConfigMap(1, 2), objects.PatchConfigMap(1, 3), objects.Get(1),
 		objects.List(work.Protobuf), objects.CreatePod(4), work.CreateNamespace("n"),
 	} {
 		if _, err := c.Do(t.Context(), r); err != nil {
@@ -115,7 +115,7 @@ func TestRequestsAreWhatServersExpect(t *testing.T) {
 	}
 	const one = "/api/v1/namespaces/n/configmaps"
 	want := []string{
-		"HTTP/2.0 POST " + one + " application/json",
+		"HTTP/2.0 POST " + one + " application/json", "HTTP/2.0 PUT " + one + "/x-00000001 application/json",
 		"HTTP/2.0 PATCH " + one + "/x-00000001 application/merge-patch+json", "HTTP/2.0 GET " + one + "/x-00000001",
 		"HTTP/2.0 GET " + one, "HTTP/2.0 POST " + one + " application/json",
 		"HTTP/2.0 POST /api/v1/namespaces application/json",
