@@ -82,6 +82,7 @@ func newCluster(cfg *Config, api *client.Client) *cluster {
 		volumes:  client.NewCache[corev1.PersistentVolume](api, volumesGVR, localvolume.NodeField+"="+name, wake.volumes.raise, log),
 	}
 	c.nodes.Query = url.Values{nodepeer.Parameter: {nodepeer.View}}
+	c.slices.Query = c.nodes.Query
 	c.transfers = &transfer.Service{API: api, Node: name, Dir: cfg.data("volumes"), PodsDir: cfg.paths.Pods(), Log: log}
 	c.Admit = c.transfers.Admit
 	c.feed = servicefeed.New(c.services.Synced(), c.slices.Synced())

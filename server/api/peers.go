@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodepeer"
@@ -30,17 +31,26 @@ var nodePeers = &view{
 	changed:  func(old, now fsm.Value) bool { return nodepeer.Changed(old.(*corev1.Node), now.(*corev1.Node)) },
 }
 
+// slicePeers shows what a node needs of the endpoints.
+var slicePeers = &view{
+	resource: discoveryv1.SchemeGroupVersion.WithResource("endpointslices"),
+	of:       func(v fsm.Value) (any, bool) { return nodepeer.OfSlice(v.(*discoveryv1.EndpointSlice)), true },
+	changed:  func(_, _ fsm.Value) bool { return true },
+}
+
 // serveAgents serves the requests that only agents make. It reports false for any other request.
 func (s *Server) serveAgents(w *responseWriter, r *request) bool {
 	all := r.http.Method == http.MethodGet && r.info.collectionVerb() && r.info.Name == "" && r.info.Namespace == ""
+	narrow := all && r.query.Get(nodepeer.Parameter) == nodepeer.View && !r.query.Has("fieldSelector") && !r.query.Has("labelSelector")
 	switch gvr := r.info.gvr(); {
 	case gvr == podpeer.Resource && all:
 		s.serveView(w, r, podPeers)
 	case gvr == podpeer.Resource:
 		s.out.fail(w, r.http, errMethod(gvr.GroupResource(), r.info.Verb))
-	case gvr == nodePeers.resource && all && r.query.Get(nodepeer.Parameter) == nodepeer.View &&
-		!r.query.Has("fieldSelector") && !r.query.Has("labelSelector"):
+	case gvr == nodePeers.resource && narrow:
 		s.serveView(w, r, nodePeers)
+	case gvr == slicePeers.resource && narrow:
+		s.serveView(w, r, slicePeers)
 	default:
 		return false
 	}

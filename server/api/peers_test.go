@@ -115,3 +115,27 @@ func TestNodePeersLeaveOutWhatOtherNodesDoNotNeed(t *testing.T) {
 		t.Errorf("the watch sent the revisions %v, want %v", got, want)
 	}
 }
+
+func TestSlicePeersKeepOnlyTheConditionsThatAreNoDefaults(t *testing.T) {
+	const group = "/apis/discovery.k8s.io/v1"
+	c := newCluster(t)
+	c.must("POST", group+"/namespaces/default/endpointslices", `{"apiVersion":"discovery.k8s.io/v1","kind":"EndpointSlice",
+		"metadata":{"name":"web","labels":{"kubernetes.io/service-name":"web"},"annotations":{"a":"hidden"}},
+		"addressType":"IPv4","ports":[{"name":"http","port":80}],"endpoints":[
+		{"addresses":["10.42.0.1"],"conditions":{"ready":true,"serving":true,"terminating":false},"nodeName":"a","hostname":"web-0",
+		 "targetRef":{"kind":"Pod","name":"hidden"},"hints":{"forZones":[{"name":"z"}]}},
+		{"addresses":["10.42.0.2"],"conditions":{"ready":false,"serving":true,"terminating":true}},
+		{"addresses":["10.42.0.3"],"conditions":{"ready":true,"serving":false}}]}`, 201)
+	var list metav1.List
+	c.must("GET", group+"/endpointslices?view=peer", "", 200).decode(t, &list)
+	const want = `"labels":{"kubernetes.io/service-name":"web"}},"addressType":"IPv4","endpoints":[` +
+		`{"addresses":["10.42.0.1"],"conditions":{},"hostname":"web-0","nodeName":"a","hints":{"forZones":[{"name":"z"}]}},` +
+		`{"addresses":["10.42.0.2"],"conditions":{"ready":false,"serving":true,"terminating":true}},` +
+		`{"addresses":["10.42.0.3"],"conditions":{"ready":true,"serving":false}}],"ports":[{"name":"http","protocol":"TCP","port":80}]}`
+	if len(list.Items) != 1 || !strings.HasSuffix(string(list.Items[0].Raw), want) {
+		t.Errorf("listed %s", list.Items)
+	}
+	if whole := c.must("GET", group+"/endpointslices", "", 200); !strings.Contains(string(whole.body), `"name":"hidden"`) {
+		t.Errorf("the view has changed the stored slice: %s", whole.body)
+	}
+}

@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/storage"
 )
 
@@ -119,42 +118,26 @@ func (ws *watches) watchView(w http.ResponseWriter, r *request, v *view) {
 	frames := &frameWriter{out: ws.out, r: r, a: accepted{format: formatJSON}}
 	frames.respond(w)
 	defer frames.close()
-	if err := v.stream(ctx, watcher, frames); inStream(err) {
+	if err := ws.stream(ctx, watcher, frames, v.writer(frames)); inStream(err) {
 		frames.end(err)
 	}
 }
 
-// stream sends events until an error occurs or ctx ends. A change that the view does not show costs no write.
-func (v *view) stream(ctx context.Context, watcher *storage.Watcher, frames *frameWriter) error {
+// writer returns the function that adds an event to frames. A change that the view does not show costs no write.
+func (v *view) writer(frames *frameWriter) func(storage.Event) error {
 	const mostSkipped = 100 // then a bookmark keeps the client's revision within the history
-	for skipped, unsent := 0, true; ; {
-		if unsent {
-			if err := frames.flush(); err != nil {
-				return err
-			}
-			unsent = false
-			sleep.For(ctx, breath)
+	skipped := 0
+	return func(e storage.Event) error {
+		kind, item := v.event(e)
+		if skipped++; item == nil && e.Type != storage.Bookmark && skipped < mostSkipped {
+			return nil
 		}
-		events, err := watcher.Next(ctx)
-		if err != nil {
-			return err
+		switch skipped = 0; {
+		case item == nil:
+			return frames.frame(kind, fmt.Appendf(nil, `{"metadata":{"resourceVersion":"%d"}}`, e.Revision))
+		case item.err != nil:
+			return item.err
 		}
-		for _, e := range events {
-			kind, item := v.event(e)
-			switch skipped++; {
-			case item != nil && item.err != nil:
-				err = item.err
-			case item != nil:
-				err = frames.frame(kind, item.data)
-			case e.Type == storage.Bookmark || skipped >= mostSkipped:
-				err = frames.frame(kind, fmt.Appendf(nil, `{"metadata":{"resourceVersion":"%d"}}`, e.Revision))
-			default:
-				continue
-			}
-			if err != nil {
-				return err
-			}
-			skipped, unsent = 0, true
-		}
+		return frames.frame(kind, item.data)
 	}
 }

@@ -24,6 +24,7 @@ type watches struct {
 	store   *storage.Store
 	out     *responder
 	timeout requestTimeout // of the wait for the first state
+	turns   turns
 }
 
 // serve streams changes until the client leaves, time is up, or the watch fell too far behind.
@@ -54,7 +55,7 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 	}
 	defer frames.close()
 	if err == nil {
-		err = streamed{watcher, frames}.run(ctx)
+		err = ws.stream(ctx, watcher, frames, frames.event)
 	}
 	if inStream(err) {
 		frames.end(err)
@@ -81,29 +82,33 @@ func inStream(err error) bool {
 	return errors.As(err, &expired) || errors.As(err, &tooLarge) || errors.Is(err, storage.ErrConversion)
 }
 
-// streamed is one watch on its way to the client. It belongs to one goroutine.
-type streamed struct {
-	watcher *storage.Watcher
-	frames  *frameWriter
-}
-
-// run sends events until an error occurs or ctx ends.
-func (s streamed) run(ctx context.Context) error {
-	if err := s.frames.flush(); err != nil { // the headers tell the client that it watches
+// stream sends a watch's events until an error occurs or ctx ends. write adds one event to frames, or nothing.
+func (ws *watches) stream(ctx context.Context, watcher *storage.Watcher, frames *frameWriter, write func(storage.Event) error) error {
+	if err := frames.flush(); err != nil { // the headers tell the client that it watches
 		return err
 	}
-	for {
-		events, err := s.watcher.Next(ctx)
-		if ctx.Err() != nil && err != nil {
-			if mark, ok := s.watcher.Progress(); ok {
-				return s.send(mark)
+	send := func(events ...storage.Event) error {
+		for _, e := range events {
+			if err := write(e); err != nil {
+				return err
 			}
-			return err
+		}
+		if frames.pending == nil {
+			return nil
+		}
+		return frames.flush()
+	}
+	for {
+		events, err := watcher.Next(ctx)
+		if ctx.Err() != nil && err != nil {
+			if mark, ok := watcher.Progress(); ok {
+				return send(mark)
+			}
 		}
 		if err != nil {
 			return err
 		}
-		if err := s.send(events...); err != nil {
+		if err := ws.turns.take(ctx, frames.r.info.Resource, func() error { return send(events...) }); err != nil {
 			return err
 		}
 		sleep.For(ctx, breath)
@@ -113,12 +118,3 @@ func (s streamed) run(ctx context.Context) error {
 // breath is the least time between two writes of one watch. A single event is sent at once. In a burst, events are batched,
 // because sending one costs about as much as sending ten.
 const breath = 5 * time.Millisecond
-
-func (s streamed) send(events ...storage.Event) error {
-	for _, e := range events {
-		if err := s.frames.event(e); err != nil {
-			return err
-		}
-	}
-	return s.frames.flush()
-}

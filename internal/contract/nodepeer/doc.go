@@ -1,5 +1,6 @@
-// Package nodepeer is the view of a Node that other nodes need: its addresses, subnets, labels and readiness.
+// Package nodepeer is what every node needs of the other nodes: each Node's addresses, subnets, labels and readiness, and the
+// endpoints of each EndpointSlice.
 //
-// An agent asks for the view with a query parameter of the list and the watch of Nodes. The view is a Node with fewer
-// fields. Older servers ignore the parameter and send whole Nodes, which serve the agent as well.
+// An agent asks for these views with a query parameter of the list and the watch. A view is the object with fewer fields. Older
+// servers ignore the parameter and send whole objects, which serve the agent as well.
 package nodepeer

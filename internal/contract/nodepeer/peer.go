@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// The query Parameter=View asks for the view of all Nodes, as JSON. A request with a selector gets whole Nodes.
+// The query Parameter=View asks for the view of all objects, as JSON. A request with a selector gets whole objects.
 const Parameter, View = "view", "peer"
 
 // annotations are the annotations that agents read from other Nodes.

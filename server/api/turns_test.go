@@ -1,0 +1,44 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestFewWatchesOfAResourceSendAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var all turns
+		var sending atomic.Int64
+		most, read := int64(sendersPerCore*runtime.GOMAXPROCS(0)), make(chan struct{})
+		defer close(read)
+		for range 3 * most {
+			go func() {
+				_ = all.take(context.Background(), "pods", func() error {
+					sending.Add(1)
+					<-read
+					return nil
+				})
+			}()
+		}
+		if synctest.Wait(); sending.Load() != most {
+			t.Errorf("%d watches send, want %d", sending.Load(), most)
+		}
+		began := time.Now()
+		if err := all.take(t.Context(), "nodes", func() error { return nil }); err != nil || time.Since(began) > 0 {
+			t.Errorf("another resource waited for %s: %v", time.Since(began), err)
+		}
+		left, leave := context.WithCancel(t.Context())
+		leave()
+		if err := all.take(left, "pods", func() error { return nil }); !errors.Is(err, context.Canceled) {
+			t.Errorf("a watch whose client has left got %v", err)
+		}
+		if err := all.take(t.Context(), "pods", func() error { return nil }); err != nil || time.Since(began) != 3*maxTurn {
+			t.Errorf("behind three rows of clients that do not read, a watch waited for %s: %v", time.Since(began), err)
+		}
+	})
+}
