@@ -22,12 +22,12 @@ func watchesOf(node string, holt bool) []string {
 		podsPath + "?fieldSelector=spec.nodeName%3D" + node,
 		nodesPath + "?fieldSelector=metadata.name%3D" + node,
 		"/api/v1/services?",
-		"/apis/discovery.k8s.io/v1/endpointslices?",
 	}
 	if !holt { // a kubelet and kube-proxy have these at least
-		return all
+		return append(all, slicesPath+"?")
 	}
 	return append(all,
+		slicesPath+"?view=peer",
 		nodesPath+"?view=peer",
 		"/apis/networking.k8s.io/v1/networkpolicies?",
 		"/apis/networking.k8s.io/v1/servicecidrs?",

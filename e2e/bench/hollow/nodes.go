@@ -111,10 +111,10 @@ func (n *Nodes) keep(c *work.Client, first int) error {
 		switch {
 		case len(leases) > 0 && !time.Now().Before(leases[0].due):
 			node, leases = leases[0].node, leases[1:]
-			requests = []work.Request{renew(node)}
+			requests = []work.Request{renew(node, n.renewal)}
 		case next < n.count:
 			next += len(n.clients)
-			requests = []work.Request{register(node), begin(node, 2*n.renewal)}
+			requests = []work.Request{register(node), begin(node, n.renewal)}
 		case len(leases) == 0:
 			return nil
 		default:

@@ -12,6 +12,7 @@ import (
 const (
 	nodesPath  = "/api/v1/nodes"
 	podsPath   = "/api/v1/pods"
+	slicesPath = "/apis/discovery.k8s.io/v1/endpointslices"
 	leasesPath = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 )
 
@@ -29,17 +30,21 @@ func register(i int) work.Request {
 }
 
 const leaseText = `{"apiVersion":"coordination.k8s.io/v1","kind":"Lease","metadata":{"name":"%[1]s"},` +
-	`"spec":{"holderIdentity":"%[1]s","leaseDurationSeconds":%[3]d,"renewTime":"%[2]s"}}`
+	`"spec":{"holderIdentity":"%[1]s","leaseDurationSeconds":40,"renewTime":"%[2]s"}}`
 
-func now() string { return time.Now().UTC().Format("2006-01-02T15:04:05.000000Z07:00") }
-
-func begin(i int, term time.Duration) work.Request {
-	return work.Request{Method: http.MethodPost, Path: leasesPath, Type: work.JSON, Body: fmt.Appendf(nil, leaseText, Name(i), now(), term/time.Second)}
+// renewTime returns the time for a Lease that is renewed again after renewal. A Lease lasts for two usual renewals from that time,
+// so a rare renewal names one in the future.
+func renewTime(renewal time.Duration) string {
+	return time.Now().Add(max(0, renewal-Renewal)).UTC().Format("2006-01-02T15:04:05.000000Z07:00")
 }
 
-func renew(i int) work.Request {
+func begin(i int, renewal time.Duration) work.Request {
+	return work.Request{Method: http.MethodPost, Path: leasesPath, Type: work.JSON, Body: fmt.Appendf(nil, leaseText, Name(i), renewTime(renewal))}
+}
+
+func renew(i int, renewal time.Duration) work.Request {
 	return work.Request{Method: http.MethodPatch, Path: leasesPath + "/" + Name(i), Type: work.MergePatch,
-		Body: fmt.Appendf(nil, `{"spec":{"renewTime":"%s"}}`, now())}
+		Body: fmt.Appendf(nil, `{"spec":{"renewTime":"%s"}}`, renewTime(renewal))}
 }
 
 // runningText is a pod's status as a kubelet writes it, without the containers.
