@@ -118,7 +118,7 @@ func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
 		return fmt.Errorf("%w: it reads its data folder; its log shows the progress", consensus.ErrCatchingUp)
 	}
 	web, served := listener.NewHTTPServer(api.Opening(cfg), l.TLS().Clone(), cfg.Log), make(chan struct{})
-	web.HTTP.SetKeepAlivesEnabled(false)
+	web.CloseAfterAnswers()
 	timer := time.AfterFunc(openingAfter, func() {
 		defer close(served)
 		_ = web.HTTP.Serve(l.BorrowAPI()) // ends with the shutdown

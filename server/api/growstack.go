@@ -4,7 +4,7 @@ package api
 // runtime then gives.
 const writeStack = 20 << 10
 
-// growStack gives the calling goroutine the stack that a write needs. HTTP/2 starts a goroutine for each request, on a
+// growStack gives the calling goroutine the stack that a write needs. A new or long idle goroutine has a
 // stack of a few kilobytes. On the way down into managedFields the runtime would double it again and again, and each time
 // copy all frames and put right every pointer into them: a tenth of the CPU time of a create. Called where there are few
 // frames yet, this is one copy of little.

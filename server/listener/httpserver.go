@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/holt-project/holt/internal/httpserver"
 )
 
 // Bounds of the HTTP server.
@@ -39,12 +41,16 @@ func NewHTTPServer(handler http.Handler, c *tls.Config, log *slog.Logger) *HTTPS
 		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+	httpserver.ConfigureServer(requests, &w.HTTP, log)
 	return w
 }
 
+// CloseAfterAnswers closes each connection after its next answer.
+func (w *HTTPServer) CloseAfterAnswers() { w.writes.leaving.Store(true) }
+
 // SendClientsAway asks active clients to use another server. The port must be closed before.
 func (w *HTTPServer) SendClientsAway() {
-	w.writes.leaving.Store(true)
+	w.CloseAfterAnswers()
 	time.Sleep(goAwayPeriod)
 }
 

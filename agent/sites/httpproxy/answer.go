@@ -16,7 +16,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/httpserver"
 )
 
 // sideTimeout bounds the requests for authentication, error pages and mirrors.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/httpserver"
 )
 
 const (

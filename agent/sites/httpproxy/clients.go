@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/httpserver"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/httpserver"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/httpserver"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 

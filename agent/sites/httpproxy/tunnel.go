@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/agent/sites/httpproxy/httpserver"
+	"github.com/holt-project/holt/internal/httpserver"
 )
 
 // tunnelIdleTimeout ends silent WebSockets and TLS streams of rules without a read timeout.

@@ -265,3 +265,33 @@ func TestHTTP2SlowReaderGetsItsAnswer(t *testing.T) {
 		})
 	}
 }
+
+func TestAPatientServerWaitsForItsClient(t *testing.T) {
+	request := record(func(f *http2.Framer) { open(f, 1, "/large", true) })
+	connect(t, func(t *testing.T, p *peer) {
+		p.server.limits.patient = true
+		p.conn.Write(request)
+		time.Sleep(10 * StallTimeout)
+		f := http2.NewFramer(p.conn, nil)
+		go func() {
+			time.Sleep(10 * StallTimeout)
+			f.WriteWindowUpdate(0, 1<<20)
+			f.WriteWindowUpdate(1, 1<<20)
+		}()
+		if got, want := p.events(), "200, away NO_ERROR, 1048576 bytes"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+func TestAPatientServerClosesAnIdleClientThatDoesNotRead(t *testing.T) {
+	connect(t, func(t *testing.T, p *peer) {
+		p.server.limits.patient = true
+		p.conn.Write(record(func(*http2.Framer) {}))
+		select {
+		case <-p.ended:
+		case <-time.After(idleTimeout + StallTimeout + time.Second):
+			t.Error("the connection is still open")
+		}
+	})
+}

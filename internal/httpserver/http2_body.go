@@ -36,7 +36,7 @@ func (s *stream) consumed(n int) {
 	if !s.wide && c.wideStreams < maxWideStreams {
 		s.wide = true
 		c.wideStreams++
-		s.unrefunded += wideWindow - initialWindow
+		s.unrefunded += c.server.limits.uploadWindow - initialWindow
 	}
 	c.framer.WriteWindowUpdate(s.id, uint32(s.unrefunded))
 	s.receiveWindow, s.unrefunded = s.receiveWindow+s.unrefunded, 0

@@ -76,6 +76,8 @@ func (p *peer) events() string {
 	}
 }
 
+const maxHandlers = handlersPerStream * maxStreams
+
 const malformed = "reset PROTOCOL_ERROR, away NO_ERROR"
 
 // want is the beginning of the events.

@@ -18,8 +18,8 @@ import (
 
 const (
 	maxStreams = 128
-	// maxHandlers also counts the handlers of streams that the client has reset. Further streams wait for a handler.
-	maxHandlers = 2 * maxStreams
+	// handlersPerStream leaves room for the handlers of streams that the client has reset. Further streams wait for a handler.
+	handlersPerStream = 2
 	// Compression lets few bytes stand for a large head. A head is inflated if it exceeds twice its frames by inflatedBy,
 	// which takes repeated fields. Only maxInflated handlers of a connection have such a head.
 	inflatedBy    = 16 << 10
@@ -41,6 +41,7 @@ const (
 // the answers of many streams share one write.
 type http2Conn struct {
 	server  *Server
+	ctx     context.Context // the parent of the requests' contexts
 	conn    net.Conn
 	handler Handler
 	wake    chan struct{} // for the writing goroutine
@@ -70,17 +71,17 @@ type http2Conn struct {
 	closed                    bool // nothing more is put into out
 }
 
-func serveHTTP2(s *Server, conn net.Conn, reader *bufio.Reader, handler Handler) {
+func serveHTTP2(ctx context.Context, s *Server, conn net.Conn, reader *bufio.Reader, handler Handler) {
 	c := &http2Conn{
-		server: s, conn: conn, handler: handler, wake: make(chan struct{}, 1), streams: map[uint32]*stream{},
+		server: s, ctx: ctx, conn: conn, handler: handler, wake: make(chan struct{}, 1), streams: map[uint32]*stream{},
 		idleSince: time.Now(), finalID: maxStreamID, sendWindow: initialWindow, newSendWindow: initialWindow,
 	}
 	c.room.L, c.framer, c.encoder = &c.mu, http2.NewFramer(&c.out, nil), hpack.NewEncoder(&c.block)
 	c.locked(func() {
-		c.framer.WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: maxStreams},
+		c.framer.WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: uint32(s.limits.streams)},
 			http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: MaxHeaderBytes})
 		c.framer.WriteWindowUpdate(0, connWindow-initialWindow)
-		c.idleTimer = time.AfterFunc(idleTimeout, func() { c.locked(c.checkIdle) })
+		c.idleTimer = time.AfterFunc(s.limits.idle, func() { c.locked(c.checkIdle) })
 	})
 	defer context.AfterFunc(s.draining, func() { c.locked(func() { c.sendGoAway(maxStreamID, http2.ErrCodeNo) }) })()
 	defer context.AfterFunc(s.closing, func() { c.locked(c.goAway) })()
@@ -122,6 +123,10 @@ func (c *http2Conn) flush() {
 func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 	defer c.conn.Close()
 	var seen, lastUse time.Time // lastUse is when the end of the last stream was written
+	send := (*output).sendTo
+	if c.server.limits.patient {
+		send = (*output).writeTo
+	}
 	for closed := false; !closed; {
 		<-c.wake
 		runtime.Gosched() // handlers that are ready add their frames
@@ -130,7 +135,7 @@ func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 		c.out, closed = output{}, c.closed
 		c.room.Broadcast()
 		c.mu.Unlock()
-		if out.sendTo(c.conn) != nil {
+		if send(&out, c.conn) != nil {
 			c.locked(c.close)
 			return
 		}
@@ -185,10 +190,10 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 }
 
 func (c *http2Conn) checkIdle() {
-	switch left := idleTimeout - time.Since(c.idleSince); {
+	switch left := c.server.limits.idle - time.Since(c.idleSince); {
 	case c.closed:
 	case len(c.streams) > 0:
-		c.idleTimer.Reset(idleTimeout)
+		c.idleTimer.Reset(c.server.limits.idle)
 	case left > 0:
 		c.idleTimer.Reset(left)
 	default:
@@ -215,6 +220,9 @@ func (c *http2Conn) goAway() {
 }
 
 func (c *http2Conn) close() {
+	if c.server.limits.patient && !c.closed {
+		c.conn.SetWriteDeadline(time.Now().Add(StallTimeout))
+	}
 	c.closed = true
 	c.idleTimer.Stop()
 	for _, s := range c.streams {

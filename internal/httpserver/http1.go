@@ -60,7 +60,7 @@ func serveHTTP1(s *Server, conn net.Conn, mayBeHTTP2 bool, handler Handler) {
 		return
 	}
 	if start, _ := c.reader.Peek(4); mayBeHTTP2 && string(start) == "PRI " {
-		serveHTTP2(s, conn, c.reader, handler)
+		serveHTTP2(context.Background(), s, conn, c.reader, handler)
 		return
 	}
 	w := new(http1Writer)

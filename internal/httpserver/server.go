@@ -64,8 +64,17 @@ type Speller interface {
 	Spellings() []string
 }
 
+// limits are the bounds of an HTTP/2 connection that differ between servers.
+type limits struct {
+	streams      int
+	uploadWindow int // of a wide stream
+	idle         time.Duration
+	patient      bool // a client may stop reading for longer than StallTimeout
+}
+
 // Server holds what connections share.
 type Server struct {
+	limits               limits
 	log                  *slog.Logger
 	draining, closing    context.Context
 	drain, close         context.CancelFunc
@@ -77,9 +86,10 @@ type Server struct {
 // New returns a server. CloseIdle releases it.
 func New(log *slog.Logger) *Server {
 	s := &Server{log: log, work: make(chan *stream), canonical: map[string]string{}, lowercase: map[string]string{}}
+	s.limits = limits{streams: maxStreams, uploadWindow: wideWindow, idle: idleTimeout}
 	s.closing, s.close = context.WithCancel(context.Background())
 	s.draining, s.drain = context.WithCancel(s.closing)
-	for name := range strings.FieldsSeq(`accept accept-encoding accept-language accept-ranges authorization cache-control
+	for name := range strings.FieldsSeq(`accept accept-encoding accept-language accept-ranges audit-id authorization cache-control
 		content-encoding content-length content-type cookie date etag grpc-status if-none-match last-modified location origin
 		priority referer sec-fetch-dest sec-fetch-mode sec-fetch-site server set-cookie strict-transport-security te user-agent vary`) {
 		canonical := http.CanonicalHeaderKey(name)
@@ -103,16 +113,16 @@ func (s *Server) Serve(conn net.Conn, handler Handler) {
 	defer s.survive()
 	secure, isTLS := conn.(*tls.Conn)
 	if isTLS && secure.ConnectionState().NegotiatedProtocol == "h2" {
-		serveHTTP2(s, conn, bufio.NewReader(conn), handler)
+		serveHTTP2(context.Background(), s, conn, bufio.NewReader(conn), handler)
 	} else {
 		serveHTTP1(s, conn, !isTLS, handler)
 	}
 }
 
-// survive keeps a bug in one request from ending the agent.
+// survive keeps a bug in one request from ending the process. A handler may abort its answer with http.ErrAbortHandler.
 func (s *Server) survive() {
-	if value := recover(); value != nil {
-		s.log.Error("a site's request hit a bug; please report it", "error", value, "stack", string(debug.Stack()))
+	if value := recover(); value != nil && value != http.ErrAbortHandler {
+		s.log.Error("a request hit a bug; please report it", "error", value, "stack", string(debug.Stack()))
 	}
 }
 
@@ -160,11 +170,16 @@ func (o *output) len() int {
 	return o.buffer.Len()
 }
 
+// sendTo writes the bytes within StallTimeout.
 func (o *output) sendTo(conn net.Conn) error {
+	conn.SetWriteDeadline(time.Now().Add(StallTimeout))
+	return o.writeTo(conn)
+}
+
+func (o *output) writeTo(conn net.Conn) error {
 	if o.len() == 0 {
 		return nil
 	}
-	conn.SetWriteDeadline(time.Now().Add(StallTimeout))
 	_, err := conn.Write(o.buffer.Bytes())
 	o.buffer.Reset()
 	buffers.Put(o.buffer)

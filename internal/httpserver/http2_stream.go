@@ -136,7 +136,7 @@ func (s *stream) writeFields(status int, h http.Header, last bool) {
 	c := s.conn
 	if status != 0 {
 		c.encoder.WriteField(hpack.HeaderField{Name: ":status", Value: strconv.Itoa(status)})
-		if _, set := h["Date"]; !set {
+		if _, set := h["Date"]; !set && status >= http.StatusOK {
 			c.encoder.WriteField(hpack.HeaderField{Name: "date", Value: date()})
 		}
 	}
@@ -161,13 +161,21 @@ func (s *stream) writeFields(status int, h http.Header, last bool) {
 	c.block.Reset()
 }
 
-// sendHead waits for room in the output, and sends the head if that is still due. It fails if the stream is closed.
-func (s *stream) sendHead(last bool) error {
+// awaitRoom waits for room in the output. It fails if the stream is closed.
+func (s *stream) awaitRoom() error {
 	for !s.closed && s.conn.out.len() >= flushAt {
-		s.conn.waitUntil(&s.conn.room, time.Time{}) // the connection's write has a deadline
+		s.conn.waitUntil(&s.conn.room, time.Time{}) // the connection's write has a deadline, or the server is patient
 	}
 	if s.closed {
 		return errStreamClosed
+	}
+	return nil
+}
+
+// sendHead waits for room in the output, and sends the head if that is still due. It fails if the stream is closed.
+func (s *stream) sendHead(last bool) error {
+	if err := s.awaitRoom(); err != nil {
+		return err
 	}
 	if !s.headSent {
 		s.headSent = true
@@ -204,6 +212,10 @@ func (s *stream) Write(p []byte) (written int, err error) {
 			if written += int(n); !tiny {
 				c.credit.earn(creditPerFrame)
 			}
+			continue
+		}
+		if c.server.limits.patient {
+			c.waitUntil(&s.changed, time.Time{})
 			continue
 		}
 		// A stream is not stalled while it only waits for other streams of the connection.

@@ -191,8 +191,8 @@ func (c *http2Conn) open(f *http2.MetaHeadersFrame, size int) error {
 	for _, field := range f.Fields {
 		decoded += int(field.Size())
 	}
-	inflated, mustWait := decoded > 2*size+inflatedBy, c.handlers >= maxHandlers
-	if c.goingAway || len(c.streams) >= maxStreams || inflated && (mustWait || c.inflated >= maxInflated) {
+	inflated, mustWait := decoded > 2*size+inflatedBy, c.handlers >= handlersPerStream*c.server.limits.streams
+	if c.goingAway || len(c.streams) >= c.server.limits.streams || inflated && (mustWait || c.inflated >= maxInflated) {
 		return c.refuse(f.StreamID, http2.ErrCodeRefusedStream)
 	}
 	s := &stream{
@@ -205,7 +205,7 @@ func (c *http2Conn) open(f *http2.MetaHeadersFrame, size int) error {
 		return c.refuse(s.id, http2.ErrCodeProtocol)
 	}
 	s.changed.L = &c.mu
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancel(c.ctx)
 	if c.streams[s.id] = s; inflated {
 		c.inflated++
 	}
