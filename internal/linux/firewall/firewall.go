@@ -17,6 +17,8 @@ type Traffic struct {
 	Interface string
 	// Sources holds the addresses behind the links. Packets from these addresses are also forwarded to the links.
 	Sources netip.Prefix
+	// FurtherSources are more ranges like Sources, in the same family. Inspect ignores them.
+	FurtherSources []netip.Prefix
 	// Local is a range of the machine itself that the links may reach. It is optional.
 	Local netip.Prefix
 	// Mark is a bit of the packet mark with which Sources reach the machine on any address. It is optional, and needs Local.
@@ -51,25 +53,32 @@ func Allow(t Traffic) (Report, error) {
 		if c.input && !t.Local.IsValid() {
 			continue
 		}
-		fate := c.evaluate(t)
-		blocked := fate == drop
-		if c.nft != nil {
-			var wanted []acceptRule
-			if c.dropPolicy && !blocked {
-				wanted = acceptRules(c, t)
-			}
-			changed, err := setRules(c, t.Name, wanted)
-			if changed && len(wanted) > 0 {
-				report.Opened = append(report.Opened, c.String())
-			}
-			blocked = blocked || err != nil && c.dropPolicy && fate != accept
-			errs = append(errs, err)
-		}
-		if blocked {
-			report.Blocked = append(report.Blocked, Block{Chain: c.String(), Command: command(c, t.Sources)})
-		}
+		errs = append(errs, allowIn(c, t, &report))
 	}
 	return report, errors.Join(errs...)
+}
+
+// allowIn opens one chain for the sources that none of its rules drops.
+func allowIn(c baseChain, t Traffic, report *Report) (err error) {
+	sources, fates := append([]netip.Prefix{t.Sources}, t.FurtherSources...), map[netip.Prefix]verdict{}
+	var open []netip.Prefix
+	for _, t.Sources = range sources {
+		if fates[t.Sources] = c.evaluate(t); c.dropPolicy && fates[t.Sources] != drop {
+			open = append(open, t.Sources)
+		}
+	}
+	if c.nft != nil {
+		var changed bool
+		if changed, err = setRules(c, t.Name, acceptRules(c, t, open)); changed && len(open) > 0 {
+			report.Opened = append(report.Opened, c.String())
+		}
+	}
+	for _, s := range sources {
+		if fates[s] == drop || err != nil && c.dropPolicy && fates[s] != accept {
+			report.Blocked = append(report.Blocked, Block{Chain: c.String(), Command: command(c, s)})
+		}
+	}
+	return err
 }
 
 // Remove deletes the rules that Allow added for the traffic of this name. Finding no rule is not an error.

@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
@@ -17,7 +18,10 @@ type acceptRule struct {
 	matches []expr.Any
 }
 
-func acceptRules(c baseChain, t Traffic) []acceptRule {
+func acceptRules(c baseChain, t Traffic, sources []netip.Prefix) []acceptRule {
+	if len(sources) == 0 {
+		return nil
+	}
 	var family []expr.Any
 	if c.nft.Table.Family == nftables.TableFamilyINet {
 		family = MatchFamily(t.Sources.Addr())
@@ -28,17 +32,19 @@ func acceptRules(c baseChain, t Traffic) []acceptRule {
 	in, out := MatchInterface(expr.MetaKeyIIFNAME, t.Interface), MatchInterface(expr.MetaKeyOIFNAME, t.Interface)
 	if c.input {
 		rules := []acceptRule{allow(fmt.Sprintf("from %s to %s", t.Interface, t.Local), in, MatchDestination(expr.CmpOpEq, t.Local))}
-		if t.Mark != 0 {
-			rules = append(rules, allow(fmt.Sprintf("from %s with mark %#x", t.Sources, t.Mark), nil,
-				append(MatchSource(expr.CmpOpEq, t.Sources), matchMarkIn(c, t.Mark)...)))
+		for _, s := range sources {
+			if t.Mark != 0 {
+				rules = append(rules, allow(fmt.Sprintf("from %s with mark %#x", s, t.Mark), nil,
+					append(MatchSource(expr.CmpOpEq, s), matchMarkIn(c, t.Mark)...)))
+			}
 		}
 		return rules
 	}
-	return []acceptRule{
-		allow("from "+t.Interface, in, nil),
-		allow(fmt.Sprintf("from %s to %s", t.Sources, t.Interface), out, MatchSource(expr.CmpOpEq, t.Sources)),
-		allow("answers to "+t.Interface, out, matchEstablished(c)),
+	rules := []acceptRule{allow("from "+t.Interface, in, nil)}
+	for _, s := range sources {
+		rules = append(rules, allow(fmt.Sprintf("from %s to %s", s, t.Interface), out, MatchSource(expr.CmpOpEq, s)))
 	}
+	return append(rules, allow("answers to "+t.Interface, out, matchEstablished(c)))
 }
 
 // matchMarkIn matches a bit of the mark. Older versions of iptables read only their own match.
