@@ -97,6 +97,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	workloads.health.start(t)
 	t.startVital("kubelet port", kubelet.serve)
 	traffic.start(t, cluster, desired, sites.Ready())
+	traffic.feedPodRanges(t, cluster, self.identity.Grant.Cluster.ClusterCIDRs(), cfg.data(savedNode))
 	followServers(t, cfg, self, pool, cluster.feed)
 	startAnnouncer(t, cfg, cluster)
 	drivers.start(t)

@@ -59,23 +59,25 @@ type cluster struct {
 type wakeups struct {
 	pods       signal // the pods of the API, and static pods
 	mirrors    signal // the pods of the API, the own Node, and the end of the first lists
-	peers      signal // Nodes
+	peers      signal // Nodes, and the pod ranges
 	subnet     signal // the own Node
+	podRanges  signal // the own Node
 	nodeStatus signal // the own Node, the node's health, and device plug-ins
 	volumes    signal // this node's local volumes
 	devices    signal // device plug-ins and DRA drivers
-	hostPorts  signal // the desired pods, their addresses, and the service ranges
+	hostPorts  signal // the desired pods, their addresses, and the ranges of pods and Services
 }
 
 // newCluster makes the caches. They are empty until start.
 func newCluster(cfg *Config, api *client.Client) *cluster {
-	wake := wakeups{newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal()}
+	wake := wakeups{newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal()}
 	name, log := cfg.Name, cfg.Log
+	ownChanged := raise(wake.nodeStatus, wake.mirrors, wake.subnet, wake.podRanges)
 	c := &cluster{
 		API: volume.NewAPI(api, name, cfg.data("volumes")),
 		api: api, node: name, wake: wake, log: log, events: recorder.New(api, name, log),
 		pods:     client.NewCache[corev1.Pod](api, podsGVR, "spec.nodeName="+name, raise(wake.pods, wake.mirrors), log),
-		own:      client.NewCache[corev1.Node](api, nodesGVR, "metadata.name="+name, raise(wake.nodeStatus, wake.mirrors, wake.subnet), log),
+		own:      client.NewCache[corev1.Node](api, nodesGVR, "metadata.name="+name, ownChanged, log),
 		nodes:    client.NewCache[corev1.Node](api, nodesGVR, "", wake.peers.raise, log),
 		services: client.NewCache[corev1.Service](api, servicesGVR, "", func() {}, log),
 		slices:   client.NewCache[discoveryv1.EndpointSlice](api, slicesGVR, "", func() {}, log),

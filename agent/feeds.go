@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"sync"
@@ -12,9 +13,11 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/networkpolicy"
+	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/serverlist"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -118,6 +121,32 @@ func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan str
 		})
 	})
 	return fed
+}
+
+// feedPodRanges passes the pod ranges of the own Node to the network, and saves that Node for a start without a server.
+func (tr *traffic) feedPodRanges(t *tasks, cluster *cluster, first dualstack.Prefixes, file string) {
+	t.start(func(ctx context.Context) {
+		if !client.AwaitAll(ctx, cluster.nodes.Synced()) { // without the Nodes, feedPeers would remove all routes
+			return
+		}
+		onChange(ctx, cluster.wake.podRanges, 0, func() {
+			own := cluster.ownNode()
+			if own == nil || own.Spec.PodCIDR == "" {
+				return
+			}
+			changed, err := tr.network.SetPodRanges(podranges.Of(own, first))
+			if changed {
+				cluster.log.Info("the pod ranges have changed", "ranges", tr.network.PodRanges().String())
+				tr.proxy.UpdateTopology()
+				raise(cluster.wake.peers, cluster.wake.hostPorts)()
+				err = errors.Join(err, node.Save(file, own))
+			}
+			if err != nil {
+				cluster.log.Error("the pod ranges could not be set", "error", err)
+				cluster.warn("PodRangesNotSet", err.Error())
+			}
+		})
+	})
 }
 
 // machineAddrs returns the addresses of the nodes, and of the servers at the given URLs.

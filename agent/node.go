@@ -15,17 +15,22 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	fencing "github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 )
 
+// savedNode is the file in the data folder from which an agent starts while no server answers.
+const savedNode = "node.json"
+
 // registration is the agent's Node at the start.
 type registration struct {
 	config       node.Config        // without Health, which needs the pods
 	podCIDR      string             // the first subnet, as the Node has it
 	subnets      dualstack.Prefixes // of this node's pods
+	podRanges    dualstack.Prefixes // of all pods
 	wireGuardKey wireguard.Key      // zero without WireGuard
 }
 
@@ -38,13 +43,14 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 	config := node.Config{Name: cfg.Name, IPs: self.ips, StreamPort: StreamPort, DataDir: cfg.DataDir, Version: cfg.Version,
 		Allocatable: cfg.allocatable,
 		Annotations: map[string]string{
-			localvolume.PathAnnotation: cfg.data("volumes"),
-			fencing.Annotation:         fencing.Version,
-			wireguard.Annotation:       published.String(),
-			network.OverlayAnnotation:  string(cfg.Overlay),
-			pki.MachineAnnotation:      pki.MachineID(self.identity.Certificate()),
-			gossip.PortAnnotation:      gossipPort,
-			proxy.TunnelAnnotation:     proxy.TunnelID(self.identity.Grant.GossipKey),
+			localvolume.PathAnnotation:  cfg.data("volumes"),
+			fencing.Annotation:          fencing.Version,
+			wireguard.Annotation:        published.String(),
+			network.OverlayAnnotation:   string(cfg.Overlay),
+			pki.MachineAnnotation:       pki.MachineID(self.identity.Certificate()),
+			gossip.PortAnnotation:       gossipPort,
+			podranges.SupportAnnotation: cfg.Version,
+			proxy.TunnelAnnotation:      proxy.TunnelID(self.identity.Grant.GossipKey),
 		}}
 	// If the Node has another address and an agent of this name answers there, this data folder is a copy.
 	checkOriginal := func(n *corev1.Node) error {
@@ -54,11 +60,12 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 		}
 		return join.CheckOriginal(ctx, self.identity.Identity(), cfg.DataDir, netip.AddrPortFrom(addresses[0], StreamPort))
 	}
-	n, err := node.New(config, node.Via(self.api), cfg.Log).RegisterOrResume(ctx, cfg.data("node.json"), checkOriginal)
+	n, err := node.New(config, node.Via(self.api), cfg.Log).RegisterOrResume(ctx, cfg.data(savedNode), checkOriginal)
 	if err != nil {
 		return registration{}, err
 	}
-	return registration{config, n.Spec.PodCIDR, dualstack.PodSubnets(n), key}, nil
+	ranges := podranges.Of(n, self.identity.Grant.Cluster.ClusterCIDRs())
+	return registration{config, n.Spec.PodCIDR, dualstack.PodSubnets(n), ranges, key}, nil
 }
 
 // loadWireGuard returns the agent's private key, and the identity that its Node publishes. Both are zero without WireGuard.

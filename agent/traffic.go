@@ -37,11 +37,11 @@ type traffic struct {
 // out of inherited.
 func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cluster, policies *networkpolicy.Enforcer,
 	inherited map[string]*os.File) (*traffic, error) {
-	granted, allPods := self.identity.Grant.Cluster, self.identity.Grant.Cluster.ClusterCIDRs()
+	granted := self.identity.Grant.Cluster
 	handover := proxy.TakeStored(inherited, cfg.Log)
 	defer handover.Close()
 	podNet, err := network.Setup(t.ctx, network.Config{Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets,
-		ClusterCIDRs: allPods, ServiceCIDRs: granted.ServiceCIDRs(), StateDir: cfg.data("network"), Overlay: cfg.Overlay,
+		ClusterCIDRs: r.podRanges, ServiceCIDRs: granted.ServiceCIDRs(), StateDir: cfg.data("network"), Overlay: cfg.Overlay,
 		Inherit: handover != nil, WireGuardKey: r.wireGuardKey, AddressesChanged: cluster.wake.hostPorts.raise, Warn: cluster.warn,
 	}, cfg.Log)
 	if err != nil {
@@ -49,12 +49,14 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	}
 	t.afterStop(podNet.Close)
 	names := dns.New(dns.Config{Addr: granted.DNS, Domain: granted.Domain, SettingsWait: dnsSettingsWait, ResolvConf: cfg.ResolvConf,
-		Internal: func(addr netip.Addr) bool { return allPods.Contains(addr) || podNet.ServiceRanges().Contains(addr) },
+		Internal: func(addr netip.Addr) bool {
+			return podNet.PodRanges().Contains(addr) || podNet.ServiceRanges().Contains(addr)
+		},
 	}, cfg.Log)
 	nat := sctp.New(sctp.Config{PodCIDRs: r.subnets, Transact: podNet.Transact})
 	podNet.KeepTable("holt-sctp", nat.Ensure)
 	relay, err := proxy.Start(proxy.Config{
-		Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets, ClusterCIDRs: allPods, ServiceRanges: podNet.ServiceRanges,
+		Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets, PodRanges: podNet.PodRanges, ServiceRanges: podNet.ServiceRanges,
 		Nodes: cluster.nodes.List, Secrets: self.identity.GossipKeys(), Inherited: handover,
 		Permits: policies.Permits, Changed: policies.SetDestination,
 		Interceptor: podNet, Holder: podNet, Translate: nat.Set, DNS: names, DNSAddr: netip.AddrPortFrom(granted.DNS, ports.DNS),
@@ -76,7 +78,7 @@ func newSites(cfg *Config, self member, cluster *cluster, desired *desired, tr *
 		NodeName: cfg.Name, API: self.api, Services: cluster.feed, Pods: desired.Pods, Node: cluster.ownNode,
 		Synced: []<-chan struct{}{desired.synced, cluster.own.Synced(), cluster.nodes.Synced(), tr.policies.Ready()},
 		Guard: sites.Guard{
-			IsPod:     self.identity.Grant.Cluster.ClusterCIDRs().Contains,
+			IsPod:     func(addr netip.Addr) bool { return tr.network.PodRanges().Contains(addr) },
 			IsService: func(addr netip.Addr) bool { return tr.network.ServiceRanges().Contains(addr) },
 			IsNode:    sites.IsNodeAddr(cluster.nodes.List),
 			Lookup:    net.DefaultResolver.LookupNetIP,

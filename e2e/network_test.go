@@ -124,6 +124,18 @@ func (n networkNode) awaitOutput(t *testing.T, want string, args ...string) {
 	}))
 }
 
+// awaitRules returns the node's nftables rules once they contain want.
+func (n networkNode) awaitRules(t *testing.T, want string) (rules string) {
+	t.Helper()
+	testkit.Must(t, harness.Await(within(t, bound), "the node's rules have "+want, func(context.Context) error {
+		if rules = n.shell(t, "nft list table inet holt || true"); !strings.Contains(rules, want) {
+			return errors.New(rules)
+		}
+		return nil
+	}))
+	return rules
+}
+
 func (n networkNode) shell(t *testing.T, script string) string {
 	t.Helper()
 	var out []byte

@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"context"
-	"errors"
 	"net"
 	"strings"
 	"testing"
@@ -36,13 +34,7 @@ func TestWireGuardAndExternalIPs(t *testing.T) {
 			t.Errorf("the way to the other pod is %s", route)
 		}
 	}
-	var rules string
-	testkit.Must(t, harness.Await(within(t, bound), "the node serves the allowed address", func(context.Context) error {
-		if rules = n.shell(t, "nft list table inet holt"); !strings.Contains(rules, "203.0.113.7") {
-			return errors.New(rules)
-		}
-		return nil
-	}))
+	rules := n.awaitRules(t, "203.0.113.7")
 	n.awaitWget(t, "http://203.0.113.7", client[0].Status.PodIP)
 	if strings.Contains(rules, "198.51.100.7") {
 		t.Error("the node serves an address that is not allowed")

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+	"net/netip"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
@@ -12,6 +14,7 @@ import (
 	"github.com/holt-project/holt/server/admission/resourcequota"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rbac"
+	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/externalhosts"
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/portclaim"
@@ -29,7 +32,7 @@ type admissionLog interface {
 
 // newAdmission lists the steps that a write has to pass, in Kubernetes' order. reg, store, log and site are the cluster's,
 // or those of a fork for holt plan.
-func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admissionLog, site sites.Sites,
+func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, store *fsm.Store, log admissionLog, site sites.Sites,
 	authz *auth.Authorizer, fields *managedfields.Tracker, webhooks *serviceclient.Pool) (admission.Chain, error) {
 	standards, err := podsecurity.New()
 	if err != nil {
@@ -71,6 +74,9 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 			admission.ACMESettings(),
 			admission.ServiceCIDRs(cfg.clusterCIDRs(), balancerRanges(cfg.LoadBalancerRanges), cfg.Bind, cfg.VirtualIP),
 			admission.LoadBalancerRanges(cfg.clusterCIDRs()),
+			admission.PodRanges{First: cfg.clusterCIDRs(), Services: cfg.serviceCIDRs(), Balancers: balancerRanges(cfg.LoadBalancerRanges),
+				Servers: []netip.Addr{cfg.Bind, cfg.VirtualIP},
+				AllKnow: func(ctx context.Context) error { return raft.AllKnow(ctx, consensus.PodRanges) }}.Step,
 			admission.SiteSizes,
 			admission.Sites(),
 			externalhosts.Admission,

@@ -94,7 +94,8 @@ type routes struct {
 // newRoutes lists Holt's own paths.
 func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed, reporter *status.Reporter,
 	plans *plan.Handler, upgrader, scrapes http.Handler, users access, c *clients) routes {
-	diagnoses := diagnosis.Config{NoSites: site.Off, HostClaims: site.HostClaims(), DNS: cfg.serviceAddress(DNSAddress),
+	diagnoses := diagnosis.Config{PodRanges: cfg.clusterCIDRs(),
+		NoSites: site.Off, HostClaims: site.HostClaims(), DNS: cfg.serviceAddress(DNSAddress),
 		Listens: c.services.Listens, Mounted: c.usage.Volumes}
 	joins := newJoins(cfg, m.state(), m.gossip, m.keys)
 	extra := map[string]http.Handler{
@@ -187,7 +188,7 @@ func newPlans(cfg *Config, m *member, authz *auth.Authorizer, fields *managedfie
 	wire := func(fork *fsm.Store, log *plan.Log) (plan.Parts, error) {
 		reg := new(*m.kinds)
 		reg.Extend(customresources.NewCatalog(fork, webhooks).Kinds)
-		chain, err := newAdmission(cfg, reg, fork, log, newSites(cfg, reg), authz, fields, webhooks)
+		chain, err := newAdmission(cfg, m.raft, reg, fork, log, newSites(cfg, reg), authz, fields, webhooks)
 		return plan.Parts{Kinds: reg, Fields: fields, Admission: chain, Authz: authz,
 			Controllers: append(workloadControllers(reg), scheduler.New())}, err
 	}

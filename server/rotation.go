@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/apiservice"
 	"github.com/holt-project/holt/server/controllers/rootca"
 	"github.com/holt-project/holt/server/controllers/tokensecret"
+	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/peers"
 	"github.com/holt-project/holt/server/rotation"
 )
@@ -48,10 +49,14 @@ func newFollower(cfg *Config, m *member, renewal *certificateRenewal) *rotation.
 		ClusterID: m.clusterID, Log: cfg.Log}
 }
 
-// neededFeatures keeps the released servers out of a cluster that they would take for another cluster.
-func neededFeatures(v fsm.View) []consensus.Feature {
+// neededFeatures keeps the released servers out of a cluster that they would take for another cluster, or whose pod ranges
+// they would ignore.
+func neededFeatures(v fsm.View) (needed []consensus.Feature) {
 	if cluster, err := clusterkeys.Load(v); err == nil && cluster.NeedsRotation() {
-		return []consensus.Feature{consensus.KeyRotation}
+		needed = append(needed, consensus.KeyRotation)
 	}
-	return nil
+	if _, ok := v.Get(kinds.PodRangesKey); ok {
+		needed = append(needed, consensus.PodRanges)
+	}
+	return needed
 }

@@ -89,7 +89,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	m.kinds.Extend(customKinds.Kinds)
 
 	users, fields := newAccess(m.state(), issuers), managedfields.New()
-	chain, err := newAdmission(cfg, m.kinds, m.store, m.log(), site, users.authz, fields, c.services)
+	chain, err := newAdmission(cfg, m.raft, m.kinds, m.store, m.log(), site, users.authz, fields, c.services)
 	if err != nil {
 		return err
 	}

@@ -36,12 +36,13 @@ func (o Overlay) Validate() error {
 	return fmt.Errorf("--overlay must be auto, always or never, not %q", o)
 }
 
-// Config describes the node. Its four lists have the same one or two families, the primary one first.
+// Config describes the node. Its four lists have the same one or two families, the primary one first. Only ClusterCIDRs may
+// have several ranges of a family.
 type Config struct {
 	Node         string
 	NodeIPs      dualstack.Addrs    // addresses of this machine; peers route to them
 	PodCIDRs     dualstack.Prefixes // this node's parts of ClusterCIDRs
-	ClusterCIDRs dualstack.Prefixes // all pods of the cluster
+	ClusterCIDRs dualstack.Prefixes // all pods of the cluster, until SetPodRanges
 	ServiceCIDRs dualstack.Prefixes
 	StateDir     string // made when it does not exist
 	Overlay      Overlay
@@ -57,8 +58,8 @@ type Config struct {
 
 // stack is the part of Config for one IP family.
 type stack struct {
-	nodeIP                    netip.Addr
-	subnet, cluster, services netip.Prefix
+	nodeIP           netip.Addr
+	subnet, services netip.Prefix
 }
 
 func (c Config) encrypts() bool { return c.WireGuardKey != wireguard.Key{} }
@@ -66,17 +67,18 @@ func (c Config) encrypts() bool { return c.WireGuardKey != wireguard.Key{} }
 func (c Config) stacks() []stack {
 	var stacks []stack
 	for _, ip := range c.NodeIPs {
-		stacks = append(stacks, stack{ip, c.PodCIDRs.For(ip), c.ClusterCIDRs.For(ip), c.ServiceCIDRs.For(ip)})
+		stacks = append(stacks, stack{ip, c.PodCIDRs.For(ip), c.ServiceCIDRs.For(ip)})
 	}
 	return stacks
 }
 
 func (c Config) validate() error {
-	if n := len(c.NodeIPs); n == 0 || n > 2 || n != len(c.ClusterCIDRs) || n == 2 && c.NodeIPs[0].Is4() == c.NodeIPs[1].Is4() {
+	if n := len(c.NodeIPs); n == 0 || n > 2 || n == 2 && c.NodeIPs[0].Is4() == c.NodeIPs[1].Is4() ||
+		slices.ContainsFunc(c.ClusterCIDRs, func(r netip.Prefix) bool { return !c.NodeIPs.For(r.Addr()).IsValid() }) {
 		return fmt.Errorf("network: the node needs one address in each family of %q, and has %q", c.ClusterCIDRs, c.NodeIPs)
 	}
 	for _, s := range c.stacks() {
-		if err := s.validate(); err != nil {
+		if err := s.validate(c.ClusterCIDRs); err != nil {
 			return fmt.Errorf("network: %w", err)
 		}
 	}
@@ -86,21 +88,21 @@ func (c Config) validate() error {
 	return c.Overlay.Validate()
 }
 
-func (s stack) validate() error {
+func (s stack) validate(pods dualstack.Prefixes) error {
 	if !s.subnet.IsValid() {
 		return fmt.Errorf("the Node has no %s subnet in spec.podCIDRs: delete the Node, and start the agent again", dualstack.Family(s.nodeIP))
 	}
-	for name, p := range map[string]netip.Prefix{"pod subnet": s.subnet, "cluster subnet": s.cluster, "service range": s.services} {
+	for name, p := range map[string]netip.Prefix{"pod subnet": s.subnet, "pod range": pods.For(s.nodeIP), "service range": s.services} {
 		if !p.IsValid() || p != p.Masked() {
 			return fmt.Errorf("the %s must be an %s prefix without host bits, not %q", name, dualstack.Family(s.nodeIP), p)
 		}
 	}
 	switch {
-	case !within(s.cluster, s.subnet):
-		return fmt.Errorf("the pod subnet %s is not in the cluster subnet %s", s.subnet, s.cluster)
-	case s.services.Overlaps(s.cluster):
-		return fmt.Errorf("the service range %s overlaps the cluster subnet %s", s.services, s.cluster)
-	case s.services.Contains(s.nodeIP) || s.cluster.Contains(s.nodeIP):
+	case !pods.Covers(s.subnet):
+		return fmt.Errorf("the pod subnet %s is not in the pod ranges %s", s.subnet, pods)
+	case slices.ContainsFunc(pods, s.services.Overlaps):
+		return fmt.Errorf("the service range %s overlaps the pod ranges %s", s.services, pods)
+	case s.services.Contains(s.nodeIP) || pods.Contains(s.nodeIP):
 		return fmt.Errorf("the node's address %s is in a range of pods or services; choose other ranges", s.nodeIP)
 	}
 	return nil

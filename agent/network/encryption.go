@@ -94,8 +94,8 @@ func encryptedRoute(link netlink.Link, s remoteSubnet) netlink.Route {
 }
 
 // leakGuard keeps packets for pods off the default route while the link or a peer's route is missing.
-func leakGuard(s stack) netlink.Route {
-	return netlink.Route{Dst: ipnet(s.cluster), Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_MAIN}
+func leakGuard(pods netip.Prefix) netlink.Route {
+	return netlink.Route{Dst: ipnet(pods), Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_MAIN}
 }
 
 func (e *encryption) close() {

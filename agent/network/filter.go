@@ -28,7 +28,8 @@ type filter struct {
 
 func newFilter(cfg Config, t *tables) *filter {
 	return &filter{tables: t, sets: newSets(cfg.NodeIPs), allowed: map[element][]element{},
-		layout: layout{stacks: cfg.stacks(), serviceRanges: cfg.ServiceCIDRs, listeners: map[int][2]netip.AddrPort{}}}
+		layout: layout{stacks: cfg.stacks(), podRanges: cfg.ClusterCIDRs, serviceRanges: cfg.ServiceCIDRs,
+			listeners: map[int][2]netip.AddrPort{}}}
 }
 
 func (f *filter) commit(build func(*nftables.Conn) error) error {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
@@ -22,12 +23,14 @@ type firewalls struct {
 
 func newFirewalls(s stack, warn func(reason, message string), log *slog.Logger) *firewalls {
 	return &firewalls{warn: warn, log: log, traffic: firewall.Traffic{
-		Name: nameFor("pods", s.nodeIP), Interface: linkPrefix + "*", Sources: s.cluster, Local: s.services, Mark: LocalMark,
+		Name: nameFor("pods", s.nodeIP), Interface: linkPrefix + "*", Local: s.services, Mark: LocalMark,
 	}}
 }
 
 // check runs in the node's namespace.
-func (f *firewalls) check() {
+func (f *firewalls) check(pods dualstack.Prefixes) {
+	pods = pods.AllFor(f.traffic.Local.Addr())
+	f.traffic.Sources, f.traffic.FurtherSources = pods[0], pods[1:]
 	report, err := firewall.Allow(f.traffic)
 	if err != nil && err.Error() != f.failure {
 		f.log.Warn("the machine's firewall cannot be checked or opened for pods", "error", err)

@@ -23,7 +23,7 @@ func ensureFixed(n *Network, rs routes) (changed bool, err error) {
 	if n.filter.inherited.Load() {
 		return false, nil
 	}
-	return rs.reconcile(isFixed, fixedRoutes(n.cfg, n.ServiceRanges()))
+	return rs.reconcile(isFixed, fixedRoutes(n.cfg, n.ServiceRanges(), n.PodRanges()))
 }
 
 // keepsInherited reports whether the earlier agent's table still serves. Another program may have deleted it.

@@ -76,7 +76,7 @@ func (n *Network) SetServiceRanges(further []netip.Prefix, machines []netip.Addr
 		switch {
 		case !n.cfg.NodeIPs.For(r.Addr()).IsValid(), slices.Contains(ranges, r):
 		case !r.Masked().Addr().IsGlobalUnicast(), r.Addr().Is4In6(),
-			slices.ContainsFunc(n.cfg.ClusterCIDRs, r.Overlaps), slices.ContainsFunc(machines, r.Contains):
+			slices.ContainsFunc(n.PodRanges(), r.Overlaps), slices.ContainsFunc(machines, r.Contains):
 			errs = append(errs, fmt.Errorf("network: the service range %s has special addresses, or those of pods or nodes: delete its ServiceCIDR", r))
 		default:
 			ranges = append(ranges, r)

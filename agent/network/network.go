@@ -26,6 +26,7 @@ type Network struct {
 	firewalls []*firewalls
 	wakeups   *wakeups
 
+	podRanges     atomic.Pointer[dualstack.Prefixes]
 	serviceRanges atomic.Pointer[dualstack.Prefixes]
 	failure       atomic.Pointer[error]
 
@@ -99,6 +100,7 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 		n.firewalls = append(n.firewalls, newFirewalls(s, cfg.Warn, log))
 		n.peering.probers[familyOf(s.nodeIP)] = &prober{peers: map[netip.Addr]*probeState{}}
 	}
+	n.podRanges.Store(&cfg.ClusterCIDRs)
 	n.serviceRanges.Store(&cfg.ServiceCIDRs)
 	n.KeepTable(tableName, n.filter.ensure)
 	return n

@@ -33,7 +33,7 @@ func TestLargePayloadsCrossTheOverlay(t *testing.T) {
 				t.Fatalf("got %+v, %v; want the MTU %d", link, err, mtu)
 			}
 			p, err := proxy.Start(proxy.Config{
-				Node: a.cfg.Node, NodeIPs: a.cfg.NodeIPs, PodCIDRs: a.cfg.PodCIDRs, ClusterCIDRs: a.cfg.ClusterCIDRs,
+				Node: a.cfg.Node, NodeIPs: a.cfg.NodeIPs, PodCIDRs: a.cfg.PodCIDRs, PodRanges: a.net.PodRanges,
 				ServiceRanges: a.net.ServiceRanges, Interceptor: a.net, Holder: a.net, Enter: a.Do,
 			}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 			testkit.Must(t, err)

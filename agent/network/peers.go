@@ -39,14 +39,14 @@ func (n *Network) SetPeers(peers []Peer) error {
 	var errs []error
 	var valid []remoteSubnet
 	taken := map[netip.Prefix]string{}
-	stacks := n.cfg.stacks()
+	stacks, pods := n.cfg.stacks(), n.PodRanges()
 	for _, p := range peers {
 		if p.Node == n.cfg.Node {
 			continue
 		}
 		for _, local := range stacks {
 			s := remoteSubnet{&p, p.PodCIDRs.For(local.nodeIP), p.NodeIPs.For(local.nodeIP), local}
-			if err := s.validate(stacks[0], taken); err != nil {
+			if err := s.validate(stacks[0], pods, taken); err != nil {
 				errs = append(errs, fmt.Errorf("network: node %s: %w", p.Node, err))
 				break
 			}
@@ -62,17 +62,17 @@ func (n *Network) SetPeers(peers []Peer) error {
 }
 
 // validate refuses a peer that would attract the traffic of others.
-func (s remoteSubnet) validate(primary stack, taken map[netip.Prefix]string) error {
+func (s remoteSubnet) validate(primary stack, pods dualstack.Prefixes, taken map[netip.Prefix]string) error {
 	switch own := s.local; {
-	case !s.prefix.IsValid() || !within(own.cluster, s.prefix) || s.prefix != s.prefix.Masked():
-		return fmt.Errorf("its pod subnet %q is not in the cluster's %s", s.prefix, own.cluster)
+	case !s.prefix.IsValid() || !pods.Covers(s.prefix) || s.prefix != s.prefix.Masked():
+		return fmt.Errorf("its pod subnet %q is not in the cluster's %s", s.prefix, pods)
 	case s.prefix.Overlaps(own.subnet):
 		return fmt.Errorf("its pod subnet %s overlaps this node's", s.prefix)
 	case !s.nodeIP.IsValid():
 		return fmt.Errorf("it has no %s address: upgrade its agent", dualstack.Family(own.nodeIP))
 	case s.peer.NodeIPs[0].Is4() != primary.nodeIP.Is4():
 		return fmt.Errorf("its first address is not %s", dualstack.Family(primary.nodeIP))
-	case !dualstack.IsHost(s.nodeIP) || s.nodeIP == own.nodeIP || own.cluster.Contains(s.nodeIP) || own.services.Contains(s.nodeIP):
+	case !dualstack.IsHost(s.nodeIP) || s.nodeIP == own.nodeIP || pods.Contains(s.nodeIP) || own.services.Contains(s.nodeIP):
 		return fmt.Errorf("its address %q cannot be another node's", s.nodeIP)
 	case taken[s.prefix] != "":
 		return fmt.Errorf("its pod subnet %s is node %s's", s.prefix, taken[s.prefix])

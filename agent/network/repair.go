@@ -138,9 +138,10 @@ func subscribe(protocol int, groups []int) (*os.File, error) {
 
 // wakeups make Run look at the kernel's state soon. A change of a Service must not cost a pass over all routes.
 type wakeups struct {
-	signal  chan struct{}
-	routing atomic.Bool
-	paths   atomic.Bool // the way to a peer's address may have changed
+	signal    chan struct{}
+	routing   atomic.Bool
+	firewalls atomic.Bool // the pod ranges have changed
+	paths     atomic.Bool // the way to a peer's address may have changed
 }
 
 // forNotification takes the headers of a notification of rtnetlink.
@@ -198,9 +199,9 @@ func (n *Network) repair(full bool) error {
 	if len(restored) > 0 {
 		n.log.Warn("another program changed the node's network; it is restored", "restored", strings.Join(restored, ", "))
 	}
-	if full || foreign {
+	if n.wakeups.firewalls.Swap(false) || full || foreign {
 		for _, f := range n.firewalls {
-			f.check()
+			f.check(n.PodRanges())
 		}
 	}
 	return err

@@ -30,7 +30,7 @@ func keyOf(r netlink.Route) routeKey {
 }
 
 // fixedRoutes returns the routes that depend on neither pods nor peers.
-func fixedRoutes(cfg Config, serviceRanges []netip.Prefix) []netlink.Route {
+func fixedRoutes(cfg Config, serviceRanges, podRanges []netip.Prefix) []netlink.Route {
 	local := func(table int, dst netip.Prefix) netlink.Route {
 		return netlink.Route{LinkIndex: loopbackIndex, Dst: ipnet(dst), Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Table: table}
 	}
@@ -48,8 +48,10 @@ func fixedRoutes(cfg Config, serviceRanges []netip.Prefix) []netlink.Route {
 		// A packet to a pod that is gone must not leave by the default route, and a dial to it fails at once.
 		unused := netlink.Route{Dst: ipnet(s.subnet), Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_MAIN}
 		fixed = append(fixed, own, local(localTable, everything(s.nodeIP)), unused)
+	}
+	for _, r := range podRanges {
 		if cfg.encrypts() {
-			fixed = append(fixed, leakGuard(s))
+			fixed = append(fixed, leakGuard(r))
 		}
 	}
 	return fixed

@@ -30,6 +30,7 @@ type rule struct {
 // layout is all that the table's rules depend on.
 type layout struct {
 	stacks        []stack
+	podRanges     []netip.Prefix
 	serviceRanges []netip.Prefix
 	listeners     map[int][2]netip.AddrPort // TCP and UDP by family; absent while there is no proxy
 	holdGroup     uint16                    // zero while no proxy reads held packets
@@ -65,10 +66,13 @@ func (l *layout) chains() ruleset {
 	l.addInterception(&rs)
 	l.addRefusal(&rs)
 	nat := rs.base("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource)
+	for _, r := range l.podRanges {
+		nat.add("no NAT to the pods in "+r.String(), matchTo(r), verdict(expr.VerdictAccept, ""))
+	}
 	for _, s := range l.stacks {
 		nat.add(s.subnet.String()+" to the outside", firewall.MatchFamily(s.nodeIP), firewall.MatchSource(is, s.subnet),
 			firewall.MatchSource(isNot, single(s.subnet.Addr())), // the source of probes
-			firewall.MatchDestination(isNot, s.cluster), []expr.Any{&expr.Masq{}})
+			[]expr.Any{&expr.Masq{}})
 	}
 	return rs
 }

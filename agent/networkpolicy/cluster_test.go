@@ -120,7 +120,7 @@ func (c *cluster) start(t *testing.T, n *node) {
 	t.Cleanup(n.net.Close)
 	n.enforcer = c.newEnforcer(t, n)
 	var err error
-	n.proxy, err = proxy.Start(proxy.Config{Node: n.host.name, NodeIPs: n.host.addrs, PodCIDRs: subnets, ClusterCIDRs: pods,
+	n.proxy, err = proxy.Start(proxy.Config{Node: n.host.name, NodeIPs: n.host.addrs, PodCIDRs: subnets, PodRanges: n.net.PodRanges,
 		ServiceRanges: n.net.ServiceRanges, Secrets: [][]byte{[]byte("secret")},
 		Interceptor: n.net, Holder: n.net, Enter: n.host.ns.Do, Loops: 1, MaxConns: 1 << 16,
 		Nodes: func() []*corev1.Node { return []*corev1.Node{c.nodes[0].object, c.nodes[1].object} },

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -23,6 +24,8 @@ var nodes = corev1.SchemeGroupVersion.WithResource("nodes")
 const (
 	// retryPause is the pause after a failed write.
 	retryPause = 500 * time.Millisecond
+	// A node that has no subnet after subnetPatience warns, and again after each subnetReminder.
+	subnetPatience, subnetReminder = 5 * time.Second, time.Minute
 	// lookInterval is how often the node's capacity is measured, because disks and huge pages may grow.
 	lookInterval = 10 * time.Second
 )
@@ -91,6 +94,7 @@ func New(cfg Config, api API, log *slog.Logger) *Registrar {
 // Register creates the Node or brings its labels up to date, and returns it once it has a subnet for its pods. It
 // waits for servers that do not answer, until ctx ends.
 func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
+	warnAt := time.Now().Add(subnetPatience)
 	for first := true; ; first = false {
 		n, err := r.ensure(ctx)
 		if err == nil && n.Spec.PodCIDR != "" {
@@ -98,6 +102,10 @@ func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 		}
 		if apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) || apierrors.IsInvalid(err) {
 			return nil, fmt.Errorf("the node cannot be registered: %w", err)
+		}
+		if err == nil && time.Now().After(warnAt) {
+			r.log.Warn("the node waits for a pod subnet; if all subnets are in use, "+podranges.Advice, "details", "kubectl describe node "+r.cfg.Name)
+			warnAt = time.Now().Add(subnetReminder)
 		}
 		if err != nil && first {
 			r.log.Info("the node is not registered yet; it is tried again", "error", err)

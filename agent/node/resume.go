@@ -40,11 +40,16 @@ func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check fun
 	if err := check(n); err != nil {
 		return nil, err
 	}
+	return n, Save(file, n)
+}
+
+// Save writes the file of RegisterOrResume.
+func Save(file string, n *corev1.Node) error {
 	data, err := json.Marshal(n)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return n, datadir.WriteFile(file, data)
+	return datadir.WriteFile(file, data)
 }
 
 // readSaved returns nil if the file does not exist.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,6 +58,18 @@ func TestOnlyARegisteredNodeStartsWithoutServers(t *testing.T) {
 			if !errors.Is(err, step.err) || err == nil && n.Spec.PodCIDR != step.subnet || time.Since(began) != step.takes {
 				t.Errorf("%s: got %v, %v after %s", step.name, n, err, time.Since(began))
 			}
+		}
+	})
+}
+
+func TestANodeWithoutASubnetWarnsOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+		defer cancel()
+		_, err := node.New(node.Config{Name: "a"}, servers{node: &corev1.Node{}}, slog.New(slog.NewTextHandler(&log, nil))).Register(ctx)
+		if !errors.Is(err, context.DeadlineExceeded) || strings.Count(log.String(), "holt-pod-ranges") != 2 {
+			t.Errorf("got %v, and the log\n%s", err, &log)
 		}
 	})
 }

@@ -120,7 +120,7 @@ func (b *builder) add(r route, kind routeKind, ip netip.Addr, port int32) {
 // isFree reports whether a Service may capture an address. Capturing a server's address would cut the agent off for good.
 func (b *builder) isFree(ip netip.Addr) bool {
 	b.service.namesHosts = true
-	return !b.topology.nodes[ip] && !b.topology.servers[ip] && !b.cfg.ClusterCIDRs.Contains(ip) && !b.cfg.isClusterIP(ip)
+	return !b.topology.nodes[ip] && !b.topology.servers[ip] && !b.cfg.PodRanges().Contains(ip) && !b.cfg.isClusterIP(ip)
 }
 
 func (b *builder) balancer(key portKey) *balancer {

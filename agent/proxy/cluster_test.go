@@ -64,16 +64,17 @@ func allNodes() (nodes []*corev1.Node) {
 func newHost(t *testing.T, ns *nstest.NS, number int, change func(*proxy.Config)) *host {
 	t.Helper()
 	node := allNodes()[number-1]
+	podRanges := dualstack.ValidPrefixes("10.42.0.0/16", "fd42::/56")
 	cfg := proxy.Config{
 		Node: node.Name, NodeIPs: dualstack.NodeAddrs(node), PodCIDRs: dualstack.PodSubnets(node),
-		ClusterCIDRs: dualstack.Prefixes{netip.MustParsePrefix("10.42.0.0/16"), netip.MustParsePrefix("fd42::/56")},
-		Nodes:        allNodes, Secrets: [][]byte{[]byte(secret)}, Loops: 2, Enter: ns.Do,
+		PodRanges: func() dualstack.Prefixes { return podRanges },
+		Nodes:     allNodes, Secrets: [][]byte{[]byte(secret)}, Loops: 2, Enter: ns.Do,
 	}
 	h := &host{NS: ns, name: cfg.Node, ip: cfg.NodeIPs[0], cfg: cfg}
 	h.Address(t, "up0", netip.PrefixFrom(cfg.NodeIPs[1], 64))
 	err := h.Do(func() (err error) {
 		h.net, err = network.Setup(t.Context(), network.Config{
-			Node: h.name, NodeIPs: cfg.NodeIPs, PodCIDRs: cfg.PodCIDRs, ClusterCIDRs: cfg.ClusterCIDRs,
+			Node: h.name, NodeIPs: cfg.NodeIPs, PodCIDRs: cfg.PodCIDRs, ClusterCIDRs: podRanges,
 			ServiceCIDRs: dualstack.Prefixes{netip.MustParsePrefix("10.43.0.0/16"), netip.MustParsePrefix("fd43::/112")},
 			StateDir:     t.TempDir(),
 		}, slog.New(slog.NewTextHandler(t.Output(), nil)))

@@ -59,7 +59,7 @@ func (c *Config) keepsClient(client, backend netip.Addr) bool {
 	case client == backend:
 		return false
 	case c.PodCIDRs.Contains(client):
-		return c.ClusterCIDRs.Contains(backend)
+		return c.PodRanges().Contains(backend)
 	}
 	return c.PodCIDRs.Contains(backend) && client.IsGlobalUnicast() && !slices.Contains(c.NodeIPs, client)
 }

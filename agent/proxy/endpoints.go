@@ -85,7 +85,7 @@ func (b *builder) target(e *discoveryv1.Endpoint) (netip.Addr, bool) {
 	switch {
 	case !ok || b.cfg.isClusterIP(ip):
 		return ip, false
-	case b.cfg.ClusterCIDRs.Contains(ip):
+	case b.cfg.PodRanges().Contains(ip):
 		return ip, ip != b.cfg.subnetOf(ip).Addr() // a subnet's first address is its node's
 	}
 	return ip, true

@@ -97,7 +97,7 @@ func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 	}
 	for _, l := range listeners {
 		at := l.addr.Addr()
-		if slices.Contains(p.listeners, l) || p.cfg.ClusterCIDRs.Contains(at) { // the proxy's own sockets
+		if slices.Contains(p.listeners, l) || p.cfg.PodRanges().Contains(at) { // the proxy's own sockets
 			continue
 		}
 		for _, port := range ports {

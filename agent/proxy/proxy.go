@@ -53,10 +53,11 @@ type DNS interface {
 type Config struct {
 	Node    string
 	NodeIPs dualstack.Addrs
-	// PodCIDRs are this node's parts of ClusterCIDRs, which hold all pods.
-	PodCIDRs, ClusterCIDRs dualstack.Prefixes
-	// ServiceRanges returns the ranges of ClusterIPs. It is required, and must not block. See UpdateTopology.
-	ServiceRanges func() dualstack.Prefixes
+	// PodCIDRs are this node's parts of the pod ranges.
+	PodCIDRs dualstack.Prefixes
+	// PodRanges and ServiceRanges return the ranges of all pods and of ClusterIPs. They are required, and must not block.
+	// See UpdateTopology.
+	PodRanges, ServiceRanges func() dualstack.Prefixes
 	// Nodes returns all nodes. See UpdateTopology. It may be nil.
 	Nodes func() []*corev1.Node
 	// Secrets are known to the cluster's machines only. Without any the proxy has no tunnels. See SetSecrets.

@@ -30,7 +30,7 @@ type service struct {
 type topology struct {
 	zone           string // of this node
 	nodes, servers map[netip.Addr]bool
-	serviceRanges  dualstack.Prefixes
+	ranges         dualstack.Prefixes // of pods and Services
 }
 
 // Update takes the Services that have changed.
@@ -64,12 +64,12 @@ func endpointAddrs(e servicefeed.Entry) map[netip.Addr]bool {
 	return addrs
 }
 
-// UpdateTopology reads Config.Nodes and Config.ServiceRanges again. UpdateHostPorts must follow a change of the ranges.
+// UpdateTopology reads the nodes and the ranges of Config again. UpdateHostPorts must follow a change of the ranges.
 func (p *Proxy) UpdateTopology() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
 	old, nodes := p.topology, p.cfg.Nodes()
-	p.topology.nodes, p.topology.serviceRanges = map[netip.Addr]bool{}, p.cfg.ServiceRanges()
+	p.topology.nodes, p.topology.ranges = map[netip.Addr]bool{}, slices.Concat(p.cfg.PodRanges(), p.cfg.ServiceRanges())
 	for _, ip := range p.cfg.NodeIPs {
 		p.topology.nodes[ip] = true
 	}
@@ -82,7 +82,7 @@ func (p *Proxy) UpdateTopology() {
 		}
 	}
 	p.tunnels.setNodes(nodes)
-	all := old.zone != p.topology.zone || !slices.Equal(old.serviceRanges, p.topology.serviceRanges)
+	all := old.zone != p.topology.zone || !slices.Equal(old.ranges, p.topology.ranges)
 	if all || !maps.Equal(old.nodes, p.topology.nodes) {
 		p.rebuild(p.entries(all))
 	}

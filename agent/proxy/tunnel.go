@@ -182,7 +182,7 @@ func mac(key []byte, proto protocol, entry netip.AddrPort, signed []byte) []byte
 
 // isEntry reports whether an address is the first of a pod subnet. No pod can send from such an address.
 func (t *tunnels) isEntry(ip netip.Addr) bool {
-	return t.cfg.ClusterCIDRs.Contains(ip) && ip == t.cfg.subnetOf(ip).Addr()
+	return t.cfg.PodRanges().Contains(ip) && ip == t.cfg.subnetOf(ip).Addr()
 }
 
 // verify returns a header's client, and a route to its backend. The route has no backend unless that is a pod

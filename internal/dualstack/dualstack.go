@@ -54,6 +54,16 @@ func (ps Prefixes) Contains(a netip.Addr) bool {
 	return slices.ContainsFunc(ps, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
+// Covers reports whether one of the ranges has all addresses of a valid subnet.
+func (ps Prefixes) Covers(subnet netip.Prefix) bool {
+	return slices.ContainsFunc(ps, func(p netip.Prefix) bool { return p.Bits() <= subnet.Bits() && p.Contains(subnet.Addr()) })
+}
+
+// AllFor returns the ranges of like's family.
+func (ps Prefixes) AllFor(like netip.Addr) Prefixes {
+	return slices.DeleteFunc(slices.Clone(ps), func(p netip.Prefix) bool { return p.Addr().BitLen() != like.BitLen() })
+}
+
 // Strings returns the ranges as the API writes them.
 func (ps Prefixes) Strings() []string { return texts(ps) }
 

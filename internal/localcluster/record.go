@@ -124,7 +124,7 @@ func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 		}
 		return withFlags(args, o.AgentFlags)
 	}
-	args := withFlags([]string{"server", "--name", h.Name, "--data-dir", host.data, "--bind", h.Address.String()}, o.ServerFlags)
+	args := []string{"server", "--name", h.Name, "--data-dir", host.data, "--bind", h.Address.String()}
 	if o.VirtualIP {
 		args = append(args, "--virtual-ip", r.IPFamily.primary(hostAddress(r.Subnet, RoleServer, 0)).String())
 	}
@@ -135,10 +135,12 @@ func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 		args = append(args, "--agent", "--agent-config", host.agentConfig)
 	}
 	if h.Name == r.Hosts[0].Name {
-		return append(args, "--cluster-cidr", r.IPFamily.flag("10.42.0.0/16", "fd00:42::/48"),
+		args = append(args, "--cluster-cidr", r.IPFamily.flag("10.42.0.0/16", "fd00:42::/48"),
 			"--service-cidr", r.IPFamily.flag("10.43.0.0/16", "fd00:43::/112"))
+	} else {
+		args = append(args, "--join", r.serverURLs()[0], "--token-file", filepath.Join(dir, serverTokenFile))
 	}
-	return append(args, "--join", r.serverURLs()[0], "--token-file", filepath.Join(dir, serverTokenFile))
+	return withFlags(args, o.ServerFlags)
 }
 
 func withFlags(args []string, flags map[string]string) []string {

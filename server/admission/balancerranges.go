@@ -25,7 +25,8 @@ func LoadBalancerRanges(pods []netip.Prefix) Step {
 			return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), m.Name, errs)
 		}
 		ranges, err := loadbalancer.ParseRanges(m.Data)
-		if err = cmp.Or(err, loadbalancer.CheckOverlap(ranges, kinds.ServiceRanges(a.View, pods))); err == nil {
+		internal := kinds.ServiceRanges(a.View, kinds.PodRanges(a.View, pods))
+		if err = cmp.Or(err, loadbalancer.CheckOverlap(ranges, internal)); err == nil {
 			return nil
 		}
 		return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), m.Name,

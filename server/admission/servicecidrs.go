@@ -25,8 +25,8 @@ func ServiceCIDRs(pods []netip.Prefix, balancers func(fsm.View) []loadbalancer.R
 		}
 		machines := append(kinds.MachineAddrs(a.View), servers...)
 		for i, p := range kinds.PrefixesOf(cidr) {
-			if slices.ContainsFunc(pods, p.Overlaps) || slices.ContainsFunc(machines, p.Contains) || !p.Addr().IsGlobalUnicast() ||
-				loadbalancer.CheckOverlap(balancers(a.View), []netip.Prefix{p}) != nil {
+			if slices.ContainsFunc(kinds.PodRanges(a.View, pods), p.Overlaps) || slices.ContainsFunc(machines, p.Contains) ||
+				!p.Addr().IsGlobalUnicast() || loadbalancer.CheckOverlap(balancers(a.View), []netip.Prefix{p}) != nil {
 				return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), cidr.Name, field.ErrorList{field.Invalid(
 					field.NewPath("spec", "cidrs").Index(i), p.String(),
 					"must be a unicast range without addresses of pods, nodes, servers or load balancers")})

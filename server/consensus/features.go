@@ -18,8 +18,11 @@ const KeyRotation Feature = "key-rotation"
 // DiskImages says that a server provisions and schedules the volumes of the classes sized and replicated.
 const DiskImages Feature = "disk-images"
 
+// PodRanges says that a server assigns subnets of added pod ranges, and keeps other addresses out of these ranges.
+const PodRanges Feature = "pod-ranges"
+
 // features are the features of this build.
-var features = []Feature{FencingWitnesses, ObjectStaging, KeyRotation, DiskImages}
+var features = []Feature{FencingWitnesses, ObjectStaging, KeyRotation, DiskImages, PodRanges}
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {

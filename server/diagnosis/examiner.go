@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -28,6 +29,8 @@ type Config struct {
 	// NoSites is set if the server runs with --sites=false.
 	NoSites    bool
 	HostClaims []ingress.HostClaims
+	// PodRanges are the pod ranges with which the cluster began. Without them, pod subnets are not examined.
+	PodRanges dualstack.Prefixes
 	// DNS is the address of cluster DNS.
 	DNS netip.Addr
 	// Listens, unless nil, connects to a pod's TCP port from the pod's node. An error means that the answer is unknown.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/noderules"
+	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -65,6 +66,11 @@ func (l *Load) Percent(i int) int {
 func (v visit) node(n *corev1.Node) {
 	v.checked("the node's conditions", "the ports of sites")
 	v.unchecked("the machine itself: run holt check there")
+	if len(v.PodRanges) > 0 && n.Spec.PodCIDR == "" {
+		v.state("has no pod subnet")
+		v.fail("has no pod subnet", "read its Event CIDRNotAvailable; if all subnets are in use, "+podranges.Advice, v.kubectl("describe"))
+		return
+	}
 	if !podrules.NodeReady(n) {
 		v.state("is not ready")
 		v.unreadyNode(n)

@@ -25,6 +25,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/peers"
 )
 
@@ -254,5 +255,5 @@ func (h *Handler) reachable(a netip.Addr) bool {
 	if !dualstack.IsHost(a) || a.IsLoopback() && !h.local {
 		return false
 	}
-	return !h.cluster.ClusterCIDR.Contains(a) && !h.cluster.ServiceCIDR.Contains(a)
+	return !kinds.PodRanges(h.state.View(), h.cluster.ClusterCIDRs()).Contains(a) && !h.cluster.ServiceCIDR.Contains(a)
 }

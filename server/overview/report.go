@@ -108,8 +108,9 @@ type Input struct {
 func Build(ctx context.Context, in Input) *Report {
 	in.examiner = &diagnosis.Examiner{Config: in.Diagnoses, View: in.View, Now: in.Now, Survey: true}
 	r := &Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers, Problems: []Problem{}}
-	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkWebhooks, checkAPIServices, checkNamespaces,
-		checkWorkloads, checkClaims, checkLoadBalancers, checkSites, checkKeptHosts, checkCertificates, checkBackups, checkKeys, checkDeletions} {
+	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkPodRanges, checkWebhooks, checkAPIServices,
+		checkNamespaces, checkWorkloads, checkClaims, checkLoadBalancers, checkSites, checkKeptHosts, checkCertificates,
+		checkBackups, checkKeys, checkDeletions} {
 		r.listed = map[Severity]int{}
 		var cancel context.CancelFunc
 		in.ctx, cancel = context.WithTimeout(ctx, connectTimeout)

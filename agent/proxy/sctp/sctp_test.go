@@ -112,7 +112,7 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	s.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: balancer.Addr().String()}}
 
 	table, id := sctp.New(sctp.Config{PodCIDRs: pods, Transact: n.Transact}), byte(0)
-	p, err := proxy.Start(proxy.Config{Node: "n", NodeIPs: dualstack.Addrs{node.ip}, PodCIDRs: pods, ClusterCIDRs: pods,
+	p, err := proxy.Start(proxy.Config{Node: "n", NodeIPs: dualstack.Addrs{node.ip}, PodCIDRs: pods, PodRanges: n.PodRanges,
 		Interceptor: n, Holder: n, ServiceRanges: n.ServiceRanges, Translate: table.Set, Enter: nodeNS.Do}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	testkit.Must(t, err)
 	defer p.Close()

@@ -1,7 +1,9 @@
 package nodeipam
 
 import (
+	"fmt"
 	"net/netip"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -9,7 +11,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 const (
@@ -21,62 +26,99 @@ const (
 // all is the only key: one plan serves every node.
 var all = []fsm.Key{{Resource: resource}}
 
-// New returns the controller that hands out subnets of the cluster's ranges, one for each IP family.
-func New(cluster ...netip.Prefix) controllers.Controller {
+// New returns the controller. first are the ranges with which the cluster began, one for each IP family.
+func New(first ...netip.Prefix) controllers.Controller {
 	return controllers.Controller{
-		Name:    "node-ipam-controller",
-		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{resource: func(fsm.View, *fsm.Object) []fsm.Key { return all }},
-		Plan: func(v fsm.View, _ fsm.Key, _ time.Time) controllers.Plan {
-			return plan(v, cluster)
+		Name: "node-ipam-controller",
+		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
+			resource: func(fsm.View, *fsm.Object) []fsm.Key { return all },
+			kinds.PodRangesKey.Resource: func(_ fsm.View, o *fsm.Object) []fsm.Key {
+				if o.Key != kinds.PodRangesKey {
+					return nil
+				}
+				return all
+			},
 		},
+		Plan: func(v fsm.View, _ fsm.Key, _ time.Time) controllers.Plan { return plan(v, first) },
 	}
 }
 
-func plan(v fsm.View, cluster []netip.Prefix) controllers.Plan {
-	var p controllers.Plan
+func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
+	ranges := kinds.PodRanges(v, first)
+	added := ranges[len(first):].String()
 	var without []*corev1.Node
 	for o := range v.List(resource, "") {
 		if node := o.Value.(*corev1.Node); node.Spec.PodCIDR == "" {
 			without = append(without, node)
+		} else if node.Annotations[podranges.Annotation] != added {
+			p.Update(resource, withRanges(node, added))
 		}
 	}
 	if len(without) == 0 {
 		return p
 	}
-	pools := make([]*pool, len(cluster))
-	for i, c := range cluster {
-		pools[i] = newPool(v, c)
+	older, hindrance := OlderAgent(v), podranges.Advice
+	if added != "" && older != "" {
+		ranges, hindrance = first, "added ranges are not used until the agent of node "+older+" is upgraded"
 	}
-	for i, node := range without {
-		var subnets []string
-		for _, pool := range pools {
-			subnet, ok := pool.take()
-			if !ok {
-				complain(v, &p, without[i:], pool.cluster)
-				return p
-			}
-			subnets = append(subnets, subnet.String())
+	pools := make([]*pool, len(first))
+	for i, r := range first {
+		pools[i] = newPool(v, ranges.AllFor(r.Addr()))
+	}
+	complain := complainer(v, &p)
+	for _, node := range without {
+		if added != "" && podranges.Unsupported(node) {
+			complain(node, "The node gets no pod subnet, because its agent does not know added pod ranges: upgrade it")
+		} else if subnets, err := takeEach(pools); err != nil {
+			complain(node, fmt.Sprintf("The node gets no pod subnet, because %v: %s", err, hindrance))
+		} else {
+			n := withRanges(node, added)
+			n.Spec.PodCIDR, n.Spec.PodCIDRs = subnets[0], subnets
+			p.Update(resource, n)
 		}
-		n := node.DeepCopy()
-		n.Spec.PodCIDR, n.Spec.PodCIDRs = subnets[0], subnets
-		p.Update(resource, n)
 	}
 	return p
 }
 
-// complain says that there is no subnet left for some nodes, unless the user is told already: every change of any node
-// comes by here.
-func complain(v fsm.View, p *controllers.Plan, nodes []*corev1.Node, cluster netip.Prefix) {
-	told := map[types.UID]bool{}
-	for o := range v.List("events", metav1.NamespaceDefault) {
-		if e := o.Value.(*corev1.Event); e.Reason == exhausted {
-			told[e.InvolvedObject.UID] = true
+// OlderAgent names a node whose agent keeps added ranges from being used. The name is empty if there is no such node.
+func OlderAgent(v fsm.View) string {
+	for o := range v.List(resource, "") {
+		if node := o.Value.(*corev1.Node); node.Spec.PodCIDR != "" && podranges.Unsupported(node) {
+			return node.Name
 		}
 	}
-	for _, node := range nodes {
-		if !told[node.UID] {
-			p.Record(resource, node, corev1.EventTypeWarning, exhausted,
-				"The cluster's range "+cluster.String()+" has no free subnet for this node")
+	return ""
+}
+
+// withRanges returns a copy of a Node whose annotation lists the added ranges.
+func withRanges(node *corev1.Node, added string) *corev1.Node {
+	node = node.DeepCopy()
+	delete(node.Annotations, podranges.Annotation)
+	if added != "" {
+		metav1.SetMetaDataAnnotation(&node.ObjectMeta, podranges.Annotation, added)
+	}
+	return node
+}
+
+// complainer returns a function that records why a node has no subnet. It repeats no Event, because every change of any Node
+// causes a plan.
+func complainer(v fsm.View, p *controllers.Plan) func(node *corev1.Node, message string) {
+	type complaint struct {
+		node    types.UID
+		message string
+	}
+	recorded := sync.OnceValue(func() map[complaint]bool {
+		recorded := map[complaint]bool{}
+		for o := range v.List("events", metav1.NamespaceDefault) {
+			if e := o.Value.(*corev1.Event); e.Reason == exhausted {
+				recorded[complaint{e.InvolvedObject.UID, e.Message}] = true
+			}
+		}
+		return recorded
+	})
+	return func(node *corev1.Node, message string) {
+		if !recorded()[complaint{node.UID, message}] {
+			p.Record(resource, node, corev1.EventTypeWarning, exhausted, message)
 		}
 	}
 }

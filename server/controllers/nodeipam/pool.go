@@ -1,34 +1,32 @@
 package nodeipam
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// The lengths of a node's prefixes are Kubernetes' defaults.
-const bitsIPv4, bitsIPv6 = 24, 64
-
-// pool yields the free subnets of one range in ascending order.
+// pool yields the free subnets of one family's ranges, each range in ascending order.
 type pool struct {
-	cluster netip.Prefix
-	bits    int
-	next    netip.Addr
-	taken   map[netip.Prefix]bool
-	larger  []netip.Prefix // subnets that users chose
+	ranges dualstack.Prefixes // from the range of next on
+	bits   int
+	next   netip.Addr
+	family corev1.IPFamily
+	taken  map[netip.Prefix]bool
+	larger []netip.Prefix // subnets that users chose
 }
 
-func newPool(v fsm.View, cluster netip.Prefix) *pool {
-	p := &pool{cluster: cluster, bits: bitsIPv4, next: cluster.Masked().Addr(), taken: map[netip.Prefix]bool{}}
-	if cluster.Addr().Is6() {
-		p.bits = bitsIPv6
-	}
+func newPool(v fsm.View, ranges dualstack.Prefixes) *pool {
+	like := ranges[0].Masked().Addr()
+	p := &pool{ranges: ranges, bits: podranges.SubnetBits(like), next: like, family: dualstack.Family(like), taken: map[netip.Prefix]bool{}}
 	for o := range v.List(resource, "") {
-		if subnet := dualstack.PodSubnets(o.Value.(*corev1.Node)).For(cluster.Addr()); subnet.Bits() >= p.bits {
+		if subnet := dualstack.PodSubnets(o.Value.(*corev1.Node)).For(like); subnet.Bits() >= p.bits {
 			p.taken[netip.PrefixFrom(subnet.Addr(), p.bits).Masked()] = true
 		} else if subnet.IsValid() {
 			p.larger = append(p.larger, subnet)
@@ -38,8 +36,14 @@ func newPool(v fsm.View, cluster netip.Prefix) *pool {
 }
 
 func (p *pool) take() (netip.Prefix, bool) {
-	for p.cluster.Bits() <= p.bits && p.cluster.Contains(p.next) {
+	for len(p.ranges) > 0 {
 		subnet := netip.PrefixFrom(p.next, p.bits)
+		if !p.ranges[:1].Covers(subnet) {
+			if p.ranges = p.ranges[1:]; len(p.ranges) > 0 {
+				p.next = p.ranges[0].Addr()
+			}
+			continue
+		}
 		if i := slices.IndexFunc(p.larger, subnet.Overlaps); i >= 0 {
 			p.next = dualstack.Last(p.larger[i]).Next() // in one step: it may hold billions of subnets
 			continue
@@ -50,4 +54,19 @@ func (p *pool) take() (netip.Prefix, bool) {
 		}
 	}
 	return netip.Prefix{}, false
+}
+
+// takeEach takes one subnet of each pool. After a failure, each further call fails with the same error.
+func takeEach(pools []*pool) (subnets []string, err error) {
+	if i := slices.IndexFunc(pools, func(p *pool) bool { return len(p.ranges) == 0 }); i >= 0 {
+		pools = pools[i:]
+	}
+	for _, p := range pools {
+		subnet, ok := p.take()
+		if !ok {
+			return nil, fmt.Errorf("all %s subnets are in use", p.family)
+		}
+		subnets = append(subnets, subnet.String())
+	}
+	return subnets, nil
 }

@@ -1,0 +1,90 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// PodRanges guards the ConfigMap of the added pod ranges.
+type PodRanges struct {
+	// First and Services are the ranges with which the cluster began.
+	First, Services dualstack.Prefixes
+	Balancers       func(fsm.View) []loadbalancer.Range
+	Servers         []netip.Addr
+	// AllKnow fails unless all servers know added ranges.
+	AllKnow func(context.Context) error
+}
+
+// Step refuses a new range whose addresses have another use, and the removal of a range that has a node's subnet.
+func (p PodRanges) Step(ctx context.Context, a *Attributes) error {
+	m, _ := a.Object.(*corev1.ConfigMap)
+	if a.Operation == Delete {
+		m, _ = a.Old.(*corev1.ConfigMap)
+	}
+	if m == nil || m.Namespace != kinds.PodRangesKey.Namespace || m.Name != podranges.ConfigMap {
+		return nil
+	}
+	if a.Operation == Delete {
+		if err := p.checkChange(a.View, nil); err != nil {
+			return apierrors.NewForbidden(a.Kind.GroupResource(), m.Name, err)
+		}
+		return nil
+	}
+	added, err := podranges.Parse(m.Data, p.First)
+	if err == nil {
+		err = p.checkChange(a.View, added)
+	}
+	errs := kinds.RequireText(m)
+	if err != nil {
+		errs = append(errs, field.Invalid(field.NewPath("data"), field.OmitValueType{}, err.Error()))
+	}
+	if len(errs) > 0 {
+		return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), m.Name, errs)
+	}
+	if a.Operation == Create { // from then on, no older server can join
+		if err := p.AllKnow(ctx); err != nil {
+			return apierrors.NewForbidden(a.Kind.GroupResource(), m.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkChange compares the wanted ranges with the present ranges.
+func (p PodRanges) checkChange(v fsm.View, added dualstack.Prefixes) error {
+	before, after := kinds.PodRanges(v, p.First), slices.Concat(p.First, added)
+	services, machines := kinds.ServiceRanges(v, p.Services), append(kinds.MachineAddrs(v), p.Servers...)
+	for _, r := range added {
+		if before.Covers(r) {
+			continue
+		}
+		if i := slices.IndexFunc(services, r.Overlaps); i >= 0 {
+			return fmt.Errorf("%s overlaps the Service range %s", r, services[i])
+		}
+		if i := slices.IndexFunc(machines, r.Contains); i >= 0 {
+			return fmt.Errorf("%s has the address %s of a node or server", r, machines[i])
+		}
+		if loadbalancer.CheckOverlap(p.Balancers(v), []netip.Prefix{r}) != nil {
+			return fmt.Errorf("%s overlaps a range of load balancers", r)
+		}
+	}
+	for o := range v.List("nodes", "") {
+		for _, subnet := range dualstack.PodSubnets(o.Value.(*corev1.Node)) {
+			if before.Covers(subnet) && !after.Covers(subnet) {
+				return fmt.Errorf("node %s has the subnet %s: keep its range, or remove the node first", o.Name, subnet)
+			}
+		}
+	}
+	return nil
+}

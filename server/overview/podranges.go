@@ -1,0 +1,48 @@
+package overview
+
+import (
+	"fmt"
+	"math"
+	"net/netip"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/server/controllers/nodeipam"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+const subnetsWarnPercent = 80
+
+// checkPodRanges warns before the pod ranges are full. checkNodes reports a node without a subnet.
+func checkPodRanges(r *Report, in Input) {
+	first := in.Diagnoses.PodRanges
+	ranges := kinds.PodRanges(in.View, first)
+	if len(ranges) > len(first) {
+		if older := nodeipam.OlderAgent(in.View); older != "" {
+			r.add(Warning, "", "node/"+older, "its agent does not know the added pod ranges: it does not reach their pods, and "+
+				"no further node gets a subnet of them", upgradeCommand)
+		}
+	}
+	for _, family := range first {
+		var used, all float64
+		for _, p := range ranges.AllFor(family.Addr()) {
+			all += subnetsIn(p)
+		}
+		for o := range objects(in.View, "nodes") {
+			if subnet := dualstack.PodSubnets(o.Value.(*corev1.Node)).For(family.Addr()); ranges.Covers(subnet) {
+				used += subnetsIn(subnet)
+			}
+		}
+		if 100*used >= subnetsWarnPercent*all {
+			r.add(Warning, "", "cluster", fmt.Sprintf("nodes have %.0f of the %.0f %s pod subnets: %s", used, all,
+				dualstack.Family(family.Addr()), podranges.Advice), "kubectl get nodes -o custom-columns=NAME:metadata.name,SUBNETS:spec.podCIDRs")
+		}
+	}
+}
+
+// subnetsIn counts nodes' subnets. A range of IPv6 may have more than an int holds.
+func subnetsIn(p netip.Prefix) float64 {
+	return math.Ldexp(1, max(0, podranges.SubnetBits(p.Addr())-p.Bits()))
+}
