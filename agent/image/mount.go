@@ -15,6 +15,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
 // Mount gives a container its root file system: an overlay of the image's layers, with what the container
@@ -48,6 +50,10 @@ func (s *Store) Mount(ctx context.Context, img Image, dir string, options ...Mou
 	}
 	if mounted {
 		return rootfs, nil
+	}
+	// The kernel refuses a work folder that a volatile mount has used.
+	if err := os.RemoveAll(filepath.Join(dir, "work", "work")); err != nil {
+		return "", fmt.Errorf("mount image %s: %w", img.ID, err)
 	}
 	if err := o.mount(dir, len(lowers)); err != nil {
 		return "", fmt.Errorf("mount image %s on %s: %w", img.ID, rootfs, err)
@@ -149,7 +155,8 @@ func mountOverlay(dir, layers string, lowers int) error {
 			}
 			// Layers are lower folders of many mounts at once, and containers come and go over the same upper
 			// one: the features that tie inodes across layers must be off whatever the kernel's defaults.
-			opts := "index=off,metacopy=off,lowerdir=" + strings.Join(names, ":") + ",upperdir=../upper,workdir=../work"
+			// Without volatile, each unmount syncs the node's whole disk.
+			opts := "index=off,metacopy=off,volatile,lowerdir=" + strings.Join(names, ":") + ",upperdir=../upper,workdir=../work"
 			return unix.Mount("overlay", "../rootfs", "overlay", 0, opts)
 		}()
 	}()
@@ -163,41 +170,12 @@ func (s *Store) Unmount(dir string) error {
 	if err != nil {
 		return err
 	}
-	mounts, err := mountsBelow(dir)
-	if err != nil {
-		return fmt.Errorf("unmount %s: %w", dir, err)
-	}
-	for _, m := range mounts {
-		// A container that is being killed may hold files for a moment longer; the mount goes with the last one.
-		if err := unix.Unmount(m, unix.UMOUNT_NOFOLLOW|unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
-			return fmt.Errorf("unmount %s: %w", m, err)
-		}
-	}
-	if left, err := mountsBelow(dir); err != nil || len(left) > 0 {
-		return fmt.Errorf("unmount %s: still mounted: %v: %w", dir, left, cmp.Or(err, error(unix.EBUSY)))
+	// A container that is being killed may hold files for a moment longer; the mount goes with the last one.
+	if err := mounts.DetachAll(context.Background(), dir); err != nil {
+		return err
 	}
 	if err := errors.Join(os.RemoveAll(dir), s.catalog.release(dir)); err != nil {
 		return fmt.Errorf("unmount %s: %w", dir, err)
 	}
 	return nil
-}
-
-// mountsBelow lists mount points at or below dir, those mounted last first.
-func mountsBelow(dir string) ([]string, error) {
-	real, err := filepath.EvalSymlinks(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	infos, err := mountinfo.GetMounts(mountinfo.PrefixFilter(real))
-	if err != nil {
-		return nil, err
-	}
-	var points []string
-	for _, i := range slices.Backward(infos) {
-		points = append(points, i.Mountpoint)
-	}
-	return points, nil
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/mounts"
@@ -30,31 +29,16 @@ func (s *Set) Stop() {
 // below podDir, which the caller can then remove. No container may run.
 func (s *Set) Unmount(ctx context.Context, podDir string) error {
 	s.Stop()
-	var roots []string
-	for _, dir := range []string{podDir, s.kubeletDir} {
-		// A rejected pod has only its record. Reading the mount table takes time for each mount of every other pod.
-		if entries, _ := os.ReadDir(dir); slices.ContainsFunc(entries, fs.DirEntry.IsDir) {
-			real, err := filepath.EvalSymlinks(dir)
-			if err != nil {
-				return err
-			}
-			roots = append(roots, real+"/")
+	paths := children(podDir)
+	for _, kind := range children(s.kubeletDir) {
+		if filepath.Base(kind) == "volumes" {
+			paths = append(paths, slices.DeleteFunc(children(kind), func(dir string) bool { return filepath.Base(dir) == pluginPrefix+csiPlugin })...)
+		} else {
+			paths = append(paths, kind)
 		}
 	}
-	if len(roots) == 0 {
-		return nil
-	}
-	table, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
-		return !slices.ContainsFunc(roots, func(root string) bool {
-			rest, ok := strings.CutPrefix(m.Mountpoint, root)
-			return ok && !strings.HasPrefix(rest, "volumes/"+pluginPrefix+csiPlugin+"/")
-		}), false
-	})
-	if err != nil {
-		return err
-	}
-	for _, m := range slices.Backward(table) {
-		if err := mounts.Detach(ctx, m.Mountpoint); err != nil {
+	for _, path := range paths {
+		if err := mounts.DetachAll(ctx, path); err != nil {
 			return err
 		}
 	}

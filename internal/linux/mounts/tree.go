@@ -1,0 +1,61 @@
+package mounts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// DetachAll removes every mount at or below path, so the caller can delete the files that are left. A missing path is not an error.
+//
+// It walks the folders instead of reading the mount table, which has some lines for each pod of the node. The walk follows no
+// link and enters no mount.
+func DetachAll(ctx context.Context, path string) error {
+	parent, err := unix.Open(filepath.Dir(path), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	if err != nil {
+		return &os.PathError{Op: "open", Path: filepath.Dir(path), Err: err}
+	}
+	defer unix.Close(parent)
+	return detachEntry(ctx, parent, path)
+}
+
+// maxStacked bounds the mounts on one path. It ends the attempts to remove a mount that the kernel keeps.
+const maxStacked = 1000
+
+// detachEntry is DetachAll with the descriptor of path's folder, because a container can make paths that are too long to open.
+func detachEntry(ctx context.Context, parent int, path string) error {
+	how := unix.OpenHow{Flags: unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV}
+	for range maxStacked {
+		switch fd, err := unix.Openat2(parent, filepath.Base(path), &how); err {
+		case nil:
+			return detachEntries(ctx, fd, path)
+		case unix.EXDEV:
+			if err := Detach(ctx, path); err != nil {
+				return err
+			}
+		case unix.ENOTDIR, unix.ELOOP, unix.ENOENT:
+			return nil
+		default:
+			return &os.PathError{Op: "open", Path: path, Err: err}
+		}
+	}
+	return fmt.Errorf("unmount %s: still mounted: %w", path, unix.EBUSY)
+}
+
+// detachEntries closes the folder fd.
+func detachEntries(ctx context.Context, fd int, path string) error {
+	folder := os.NewFile(uintptr(fd), path)
+	defer folder.Close()
+	names, err := folder.Readdirnames(0)
+	for i := 0; i < len(names) && err == nil; i++ {
+		err = detachEntry(ctx, fd, path+"/"+names[i])
+	}
+	return err
+}
