@@ -58,8 +58,14 @@ func mounted() ([]mount, error) {
 	return all, err
 }
 
-// findMounts reads the hierarchies from this process's mount table, each once.
+// findMounts reads the hierarchies from this process's mount table, each once. It stops when it has all
+// hierarchies that the kernel lists for this process, which is usually before the pods' mounts.
 func findMounts() ([]mount, error) {
+	own, err := readFile("/proc/self/cgroup")
+	if err != nil {
+		return nil, err
+	}
+	hierarchies := strings.Count(string(own), "\n")
 	f, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
 		return nil, err
@@ -68,7 +74,7 @@ func findMounts() ([]mount, error) {
 	var out []mount
 	seen := map[string]bool{} // by device: a hierarchy may be mounted twice
 	lines := bufio.NewScanner(f)
-	for lines.Scan() {
+	for len(out) < hierarchies && lines.Scan() {
 		m, dev, ok := parseMount(lines.Text())
 		if ok && !seen[dev] {
 			seen[dev] = true

@@ -127,3 +127,18 @@ func TestAShimEndsAfterTheCleanupOfAnOlderAgent(t *testing.T) {
 	}
 	await(t, "the shim's end", func() bool { return !alive(state.ShimPID) })
 }
+
+func TestCleanupKillsAShimThatIsNotInItsCgroup(t *testing.T) {
+	t.Parallel()
+	p := preparePod(t)
+	p.launch.Pod.ShimCgroup += "\n" // the kernel refuses this name
+	p.start()
+	shim := p.state().ShimPID
+	if err := p.Create(timeout(t), p.container("web", "sleep")); err == nil || !strings.Contains(err.Error(), "move the shim into its cgroup") {
+		t.Errorf("a container of a shim outside of its cgroup: %v", err)
+	}
+	if err := client.Cleanup(timeout(t), p.launch.Dir); err != nil {
+		t.Fatal(err)
+	}
+	p.wantNothingLeft(shim)
+}

@@ -52,13 +52,35 @@ func removeGroups(ctx context.Context, dir string, pod protocol.Pod) error {
 	if err := errors.Join(shimErr, err); err != nil {
 		return err
 	}
-	if err := errors.Join(shim.Kill(ctx), containers.Kill(ctx)); err != nil {
+	if err := errors.Join(killShim(ctx, dir), shim.Kill(ctx), containers.Kill(ctx)); err != nil {
 		return err
 	}
 	if pid := shimPID(dir); pid > 0 {
 		_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // collects the zombie; fails for the child of an earlier agent
 	}
 	return errors.Join(shim.Remove(ctx), containers.Remove(ctx))
+}
+
+// killShim kills the shim that holds the folder's lock, and waits for its end. A new shim may not be in its cgroup yet.
+func killShim(ctx context.Context, dir string) error {
+	lock, err := os.Open(filepath.Join(dir, protocol.LockName))
+	if err != nil {
+		return nil // no shim has come so far
+	}
+	defer lock.Close()
+	// The descriptor is taken first. If the lock is still held afterwards, the process ID was still the shim's.
+	process, err := unix.PidfdOpen(shimPID(dir), 0)
+	if err != nil {
+		return nil
+	}
+	defer unix.Close(process)
+	if unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != unix.EWOULDBLOCK {
+		return nil
+	}
+	if err := unix.PidfdSendSignal(process, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
+		return fmt.Errorf("kill the shim of %s: %w", dir, err)
+	}
+	return waitExit(ctx, process)
 }
 
 // shimPID returns the process ID of the folder's last shim, which may have died. It is 0 if unknown.

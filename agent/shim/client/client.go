@@ -55,7 +55,7 @@ func Open(dir string, log *slog.Logger) *Shim {
 // Dir is the pod's folder.
 func (s *Shim) Dir() string { return s.dir }
 
-// NamespacePath is where the pod's shared namespace "net", "ipc" or "uts" is pinned.
+// NamespacePath is where the pod's shared namespace "net", "ipc" or "uts" can be opened. Only "net" outlives the shim.
 func (s *Shim) NamespacePath(name string) string {
 	return s.dir + "/" + protocol.NamespaceIn + "/" + name
 }

@@ -283,3 +283,14 @@ func TestSeccompProfileIsApplied(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestAContainerHasTheTimerSlackOfItsAgent(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	c := p.container("slack", "slack")
+	p.runToEnd(c)
+	own, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
+	if diff := cmp.Diff([]string{fmt.Sprint("stdout F ", own)}, p.lines(c)); err != nil || diff != "" {
+		t.Error(err, diff)
+	}
+}

@@ -31,6 +31,7 @@ func InitContainer() {
 		fmt.Fprintln(os.Stderr, "set parent-death signal:", err)
 		os.Exit(255)
 	}
+	calmSysmon()
 	libcontainer.Init()
 }
 

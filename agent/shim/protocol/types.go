@@ -24,7 +24,7 @@ const (
 	SocketName  = "shim.sock"
 	PodFile     = "pod.json"   // the Pod, written by the client before the shim starts
 	LogFile     = "shim.log"   // the shim's own log
-	NamespaceIn = "ns"         // holds the pinned namespaces net, ipc, uts and user
+	NamespaceIn = "ns"         // holds the pinned namespaces net and user, and links to ipc and uts
 	RuntimeIn   = "runtime"    // libcontainer's state
 	LockName    = "shim.lock"  // locked while a shim serves the folder; holds its process number
 	StdinIn     = "stdin"      // named pipes to standard inputs

@@ -9,6 +9,7 @@
 //   - A status only moves forward, and its times never change once set.
 //   - All containers are forked from one thread that lives as long as the shim.
 //     The kernel ties the parent-death signal to the thread, not to the process.
+//   - The shim is in its own cgroup before it creates a container.
 //   - The death of the shim, however it comes, kills its containers.
 //   - A process that was put into a container (exec) ends with the connection that asked for it, with the container,
 //     and with the shim. It runs in the container's own cgroup.

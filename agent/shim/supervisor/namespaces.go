@@ -102,13 +102,11 @@ func setUpNamespaces(dir string, pod protocol.Pod, first int) error {
 			return err
 		}
 	}
-	for _, name := range namespaces {
-		if err := pin("/proc/thread-self/ns/"+name, namespacePath(dir, name)); err != nil {
-			return err
-		}
-	}
-	if pod.Users == nil {
-		return nil
+	const own = "/proc/thread-self/ns/"
+	err := errors.Join(pin(own+"net", namespacePath(dir, "net")),
+		hold(own+"ipc", namespacePath(dir, "ipc")), hold(own+"uts", namespacePath(dir, "uts")))
+	if err != nil || pod.Users == nil {
+		return err
 	}
 	return pin(fmt.Sprintf("/proc/%d/ns/%s", first, userNamespace), namespacePath(dir, userNamespace))
 }
@@ -207,6 +205,16 @@ func pin(from, to string) error {
 		return fmt.Errorf("pin %s: %w", to, err)
 	}
 	return nil
+}
+
+// hold keeps a namespace open until the shim ends, and makes a link to the descriptor. It is for namespaces that only the shim's
+// children enter. A mount would slow the start of each later container, which copies and reads the node's mount table.
+func hold(from, link string) error {
+	fd, err := unix.Open(from, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return &os.PathError{Op: "open", Path: from, Err: err}
+	}
+	return os.Symlink(fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), link)
 }
 
 // unpinNamespaces lets the namespaces go. It can be repeated.

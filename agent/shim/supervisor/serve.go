@@ -45,23 +45,21 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 	if err != nil {
 		return err
 	}
-	if err := limitPod(group, pod.Resources); err != nil {
-		return err
-	}
 	own, err := cgroup.Open(pod.GroupOfShim())
 	if err != nil {
 		return err
 	}
-	if err := own.Add(os.Getpid()); err != nil {
+	if err := limitPod(group, pod.Resources); err != nil {
 		return err
 	}
+	s := newSupervisor(dir, pod, group, log)
+	s.beginJoin(own) // after limitPod, because no cgroup can be made during the move
 	if err := becomeParent(log); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Join(dir, protocol.RecordsIn), 0o700); err != nil {
 		return err
 	}
-	s := newSupervisor(dir, pod, group, log)
 	s.quiet = quiet{time.AfterFunc(tidyAfter, func() {
 		exitIfCleanedUp(lock)
 		debug.FreeOSMemory()
@@ -70,6 +68,29 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 		return errors.Join(err, unpinNamespaces(dir))
 	}
 	return s.run(ahead, ready)
+}
+
+// beginJoin moves the shim into its own cgroup in the background. The kernel makes such a move wait for an RCU grace period, up
+// to 25 ms, in which the agent makes the pod's link and volumes. A creation and the shutdown wait for the move.
+func (s *Supervisor) beginJoin(own *cgroup.Group) {
+	s.creating.Lock()
+	s.unjoined = own
+	go func() {
+		defer s.creating.Unlock()
+		_ = s.join() // create repeats it, and reports the error
+	}()
+}
+
+// join moves the shim into its own cgroup, unless it is there. s.creating is held.
+func (s *Supervisor) join() error {
+	if s.unjoined == nil {
+		return nil
+	}
+	if err := s.unjoined.Add(os.Getpid()); err != nil {
+		return protocol.Errorf(protocol.CodeInternal, "move the shim into its cgroup: %s", err)
+	}
+	s.unjoined = nil
+	return nil
 }
 
 // lockDir takes the folder's lock, which the kernel frees when the process ends.

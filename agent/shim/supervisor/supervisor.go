@@ -52,6 +52,8 @@ type Supervisor struct {
 	// creating orders creations, removals and the shutdown.
 	creating sync.Mutex
 	closed   bool // guarded by creating: nothing is created any more
+	// unjoined is the shim's own cgroup until the shim is in it; guarded by creating.
+	unjoined *cgroup.Group
 }
 
 func newSupervisor(dir string, pod protocol.Pod, group *cgroup.Group, log *slog.Logger) *Supervisor {
@@ -86,6 +88,9 @@ func (s *Supervisor) create(spec protocol.Container) error {
 	}
 	if s.containers.find(spec.ID) != nil {
 		return nil
+	}
+	if err := s.join(); err != nil {
+		return err
 	}
 	// Until the first process is excluded, the reaper would take it for an orphan.
 	s.reaper.forking.RLock()

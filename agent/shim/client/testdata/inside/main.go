@@ -193,6 +193,9 @@ func main() {
 			_, write := syscall.Open(file, syscall.O_WRONLY, 0)
 			fmt.Println(file, "read:", read, "write:", write)
 		}
+	case "slack": // how late this process's timers may expire
+		slack, _, _ := syscall.Syscall(syscall.SYS_PRCTL, syscall.PR_GET_TIMERSLACK, 0, 0)
+		fmt.Println(slack)
 	case "umask":
 		fmt.Printf("%04o\n", syscall.Umask(0))
 	}
