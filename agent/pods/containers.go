@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
@@ -48,15 +50,21 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 			return 0, err
 		}
 	}
-	if err := s.box.up(ctx, pod); err != nil {
+	keepVolumes := sync.OnceValue(func() keptVolumes { return s.volumes.keep(ctx, pod) })
+	err = s.box.up(ctx, pod, func() {
+		if !oci.Static(pod) { // the API keeps the addresses of other pods out of their volumes
+			keepVolumes()
+		}
+	})
+	if err != nil {
 		return 0, s.box.failed(err)
 	}
 	if wait, err := s.restartAll(ctx, pod); wait > 0 || err != nil {
 		return wait, err
 	}
-	wait, ready, err := s.volumes.keep(ctx, pod)
-	if !ready {
-		return wait, err
+	volumes := keepVolumes()
+	if !volumes.ready {
+		return volumes.wait, volumes.err
 	}
 	if err := s.resizePod(ctx, pod, false); err != nil {
 		return 0, err
@@ -65,7 +73,7 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 	if err != nil {
 		return 0, err
 	}
-	wait = min(wait, next)
+	wait := min(volumes.wait, next)
 	for i := range pod.Spec.InitContainers {
 		c := &pod.Spec.InitContainers[i]
 		next, err := s.ensure(ctx, pod, c, true)

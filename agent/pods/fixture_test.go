@@ -276,9 +276,15 @@ type links struct {
 	mu    sync.Mutex
 	addrs map[string]netip.Addr
 	next  byte
+	// stalled makes Attach wait until the pod ends.
+	stalled atomic.Bool
 }
 
-func (l *links) Attach(_ context.Context, uid, netns string) (dualstack.Addrs, error) {
+func (l *links) Attach(ctx context.Context, uid, netns string) (dualstack.Addrs, error) {
+	if l.stalled.Load() {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	if _, err := os.Stat(netns); err != nil {
 		return nil, err
 	}

@@ -31,8 +31,8 @@ type sandbox struct {
 	prepared bool          // the files were made
 }
 
-// up creates the missing parts of the sandbox.
-func (box *sandbox) up(ctx context.Context, pod *corev1.Pod) error {
+// up creates the missing parts of the sandbox. It calls meanwhile while it waits for a new link.
+func (box *sandbox) up(ctx context.Context, pod *corev1.Pod, meanwhile func()) error {
 	if box.shim == nil {
 		if err := box.startShim(ctx, pod); err != nil {
 			return err
@@ -42,8 +42,14 @@ func (box *sandbox) up(ctx context.Context, pod *corev1.Pod) error {
 	if !box.linked {
 		ips := box.m.cfg.NodeIPs
 		if !box.state.rec.HostNetwork {
-			var err error
-			if ips, err = box.m.parts.Links.Attach(ctx, string(box.state.uid), box.shim.NamespacePath("net")); err != nil {
+			attached := make(chan error)
+			go func(netns string) {
+				var err error
+				ips, err = box.m.parts.Links.Attach(ctx, string(box.state.uid), netns)
+				attached <- err
+			}(box.shim.NamespacePath("net"))
+			meanwhile()
+			if err := <-attached; err != nil {
 				return err
 			}
 		}

@@ -65,9 +65,15 @@ type volumeKeeper struct {
 	refreshed  atomic.Uint64
 }
 
-// keep makes the volumes if they are not there, or brings them up to date when it is time or the pod has changed. It says
-// when it must be called again. Until the volumes are ready, no container may start.
-func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) (wait time.Duration, ready bool, err error) {
+// keptVolumes is the result of keep.
+type keptVolumes struct {
+	ready bool          // no container may start before
+	wait  time.Duration // until keep must be called again
+	err   error
+}
+
+// keep makes the volumes if they are not there, or brings them up to date when it is time or the pod has changed.
+func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) keptVolumes {
 	if wanted := k.refresh.Load(); wanted != k.refreshing {
 		k.refreshing, k.next = wanted, time.Now()
 		k.set.ForgetTokens()
@@ -75,18 +81,18 @@ func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) (wait time.Dur
 	if k.places == nil || !sameFields(k.shown, pod) || !k.next.IsZero() && !time.Now().Before(k.next) {
 		switch err := k.make(ctx, pod); {
 		case errors.Is(err, errMounting):
-			return forever, false, nil
+			return keptVolumes{wait: forever}
 		case errors.Is(err, csi.ErrAttachLimit):
 			k.state.rec.Facts.Failure = &status.Failure{Reason: "VolumeAttachmentLimitExceeded", Message: "Pod was rejected: " + err.Error()}
-			return 0, false, nil
+			return keptVolumes{}
 		case err != nil:
-			return 0, false, err
+			return keptVolumes{err: err}
 		}
 	}
 	if k.next.IsZero() {
-		return forever, true, nil
+		return keptVolumes{ready: true, wait: forever}
 	}
-	return max(time.Until(k.next), 0), true, nil
+	return keptVolumes{ready: true, wait: max(time.Until(k.next), 0)}
 }
 
 // errMounting means that the set wakes the worker when a volume is mounted, or has failed.

@@ -91,3 +91,17 @@ func TestAVariableComesFromAFileOfTheVolume(t *testing.T) {
 		t.Errorf("the container has %q", text)
 	}
 }
+
+func TestVolumesAreMadeWhileThePodWaitsForItsLink(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.links.stalled.Store(true)
+	pod := newPod("early", container("main", "sleep"))
+	pod.Spec.Volumes = []corev1.Volume{{Name: "api", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
+		Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Path: "token"}}}}}}}
+	n.api.create(pod)
+	n.await("the token", func() bool {
+		_, err := os.Stat(filepath.Join(n.cfg.DataDir, "pods", string(pod.UID), "volumes", "v", "api", "token"))
+		return err == nil
+	})
+}
