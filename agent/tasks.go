@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// settle is how long onChange waits for further changes, so that a burst causes one update.
+// settle is how long onChange rests after an update, so that a burst of changes causes few updates.
 const settle = 5 * time.Millisecond
 
 // tasks owns the goroutines of an agent, and the parts that must be closed after them. Only run calls its methods.
@@ -106,7 +106,8 @@ func raise(signals ...signal) func() {
 	}
 }
 
-// onChange calls update after each burst of changes until ctx ends. It also calls update every interval, unless that is zero.
+// onChange calls update after changes until ctx ends, at once for the first of a burst.
+// It also calls update every interval, unless that is zero.
 func onChange(ctx context.Context, changes signal, interval time.Duration, update func()) {
 	var tick <-chan time.Time
 	if interval > 0 {
@@ -117,12 +118,12 @@ func onChange(ctx context.Context, changes signal, interval time.Duration, updat
 	for {
 		select {
 		case <-changes:
-			sleep.For(ctx, settle)
 		case <-tick:
 		case <-ctx.Done():
 			return
 		}
 		update()
+		sleep.For(ctx, settle)
 	}
 }
 

@@ -61,3 +61,19 @@ func TestStopOrder(t *testing.T) {
 		})
 	}
 }
+
+func TestOnChangeUpdatesAtOnceAndJoinsTheRestOfABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		changes, begun := newSignal(), time.Now()
+		updates := make(chan time.Duration, 10)
+		go onChange(t.Context(), changes, 0, func() { updates <- time.Since(begun) })
+		for range 4 {
+			changes.raise()
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(time.Second)
+		if first, second := <-updates, <-updates; first != 0 || second != settle || len(updates) > 0 {
+			t.Errorf("updates after %s and %s, and %d more", first, second, len(updates))
+		}
+	})
+}
