@@ -11,6 +11,8 @@ type Resource struct {
 	Name string
 	// Decode turns the bytes of a command into an object. It must be a pure function.
 	Decode func(raw []byte) (Value, error)
+	// Share, unless nil, lets a newly decoded object use the memory of a similar one. It must not change what v holds.
+	Share func(v, like Value)
 	// Indexes are kept for this resource alone, by name.
 	Indexes map[string]IndexFunc
 	// FromBackup, unless nil, rewrites the bytes of an object that comes from a backup, before any reader sees the object.

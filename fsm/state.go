@@ -14,8 +14,8 @@ import (
 // state is one immutable version of everything.
 type state struct {
 	objects  *iradix.Tree[*Object] // by objectKey
-	indexes  *iradix.Tree[*Object] // by indexKey
-	sums     *iradix.Tree[int64]   // by sumKey
+	indexes  *indexTree
+	sums     *iradix.Tree[int64] // by sumKey
 	revision uint64
 	index    uint64 // raft index of the last applied entry
 	size     int64  // the footprints of all objects
@@ -25,7 +25,7 @@ type state struct {
 }
 
 func emptyState() *state {
-	return &state{objects: iradix.New[*Object](), indexes: iradix.New[*Object](), sums: iradix.New[int64]()}
+	return &state{objects: iradix.New[*Object](), indexes: newIndexTree(), sums: iradix.New[int64]()}
 }
 
 // checksum is the xor of the hashes of all objects and outcomes, so that it can be kept up to date change by change.
@@ -57,23 +57,12 @@ func (s *state) digest() string {
 
 func objectKey(k Key) []byte { return []byte(k.Resource + "\x00" + k.Namespace + "\x00" + k.Name) }
 
-// indexKey finds an object by an index's value. scope is the resource, or empty for a shared index.
-func indexKey(scope, index, value string, k Key) []byte {
-	return append(indexPrefix(scope, index, value), objectKey(k)...)
-}
-
-// indexPrefix holds the value's length, because a value may contain any byte.
-func indexPrefix(scope, index, value string) []byte {
-	prefix := []byte(scope + "\x00" + index + "\x00")
-	return append(binary.BigEndian.AppendUint32(prefix, uint32(len(value))), value...)
-}
-
 // txn builds the next state out of one.
 type txn struct {
 	schema   *Schema
 	cache    *encodingCache
 	objects  *iradix.Txn[*Object]
-	indexes  *iradix.Txn[*Object]
+	indexes  *indexTree
 	sums     *iradix.Txn[int64]
 	counted  map[sumKey]int64 // the changes that sums lacks; nil if none
 	revision uint64
@@ -90,7 +79,7 @@ type txn struct {
 
 func (s *state) txn(schema *Schema, cache *encodingCache, index uint64) *txn {
 	return &txn{
-		schema: schema, cache: cache, objects: s.objects.Txn(), indexes: s.indexes.Txn(), revision: s.revision, index: index,
+		schema: schema, cache: cache, objects: s.objects.Txn(), indexes: cloneIndexes(s.indexes), revision: s.revision, index: index,
 		sums: s.sums.Txn(), size: s.size, sum: s.sum, outcomes: s.outcomes, staged: s.staged,
 	}
 }
@@ -106,7 +95,7 @@ func (t *txn) commit() (next *state, forgotten []Outcome) {
 	}
 	t.commitSums()
 	return &state{
-		objects: t.objects.Commit(), indexes: t.indexes.Commit(), revision: t.revision, index: t.index, size: t.size,
+		objects: t.objects.Commit(), indexes: t.indexes, revision: t.revision, index: t.index, size: t.size,
 		sums: t.sums.Commit(), outcomes: outcomes, sum: t.sum, staged: t.staged,
 	}, forgotten
 }
@@ -114,7 +103,6 @@ func (t *txn) commit() (next *state, forgotten []Outcome) {
 // put stores o in place of old, which is nil for a new object.
 func (t *txn) put(old, o *Object) {
 	if old != nil {
-		t.unindex(old)
 		t.sum.toggleObject(old)
 		t.size -= old.footprint()
 		t.count(old, -1)
@@ -123,32 +111,15 @@ func (t *txn) put(old, o *Object) {
 	t.sum.toggleObject(o)
 	t.size += o.footprint()
 	t.count(o, 1)
-	t.eachIndex(o, func(key []byte) { t.indexes.Insert(key, o) })
+	t.reindex(old, o)
 }
 
 func (t *txn) remove(old *Object) {
-	t.unindex(old)
+	t.reindex(old, nil)
 	t.sum.toggleObject(old)
 	t.size -= old.footprint()
 	t.count(old, -1)
 	t.objects.Delete(objectKey(old.Key))
-}
-
-func (t *txn) unindex(o *Object) {
-	t.eachIndex(o, func(key []byte) { t.indexes.Delete(key) })
-}
-
-func (t *txn) eachIndex(o *Object, do func(key []byte)) {
-	for name, values := range t.schema.resources[Family(o.Resource)].Indexes {
-		for _, v := range values(o.Value) {
-			do(indexKey(o.Resource, name, v, o.Key))
-		}
-	}
-	for name, values := range t.schema.shared {
-		for _, v := range values(o.Value) {
-			do(indexKey("", name, v, o.Key))
-		}
-	}
 }
 
 // object decodes raw into the object that revision makes.
@@ -164,6 +135,23 @@ func (t *txn) object(k Key, raw []byte, revision uint64) (*Object, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %v", ErrUndecodable, k, err)
 	}
+	if r.Share != nil {
+		if like, ok := t.similar(k); ok {
+			r.Share(v, like.Value)
+		}
+	}
 	v.SetResourceVersion(strconv.FormatUint(revision, 10))
 	return &Object{Key: k, Revision: revision, Raw: raw, Value: v, encoded: encoded{cache: t.cache}}, nil
+}
+
+// similar returns the object of k, or else the first whose name differs only after the last dash, like the pods of a workload.
+func (t *txn) similar(k Key) (*Object, bool) {
+	if o, ok := t.objects.Get(objectKey(k)); ok {
+		return o, true
+	}
+	k.Name = k.Name[:strings.LastIndexByte(k.Name, '-')+1]
+	it := t.objects.Root().Iterator()
+	it.SeekPrefix(objectKey(k))
+	_, o, ok := it.Next()
+	return o, ok
 }

@@ -58,7 +58,7 @@ func (v View) ListFrom(resource, namespace string, from Key) iter.Seq[*Object] {
 // ByIndex yields the resource's objects that have value in the named index. An empty resource asks a shared
 // index, which spans all resources.
 func (v View) ByIndex(resource, index, value string) iter.Seq[*Object] {
-	return walk(v.s.indexes, indexPrefix(resource, index, value))
+	return walkIndex(v.s.indexes, indexPrefix(resource, index, value))
 }
 
 // All yields every object.

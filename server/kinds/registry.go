@@ -159,7 +159,7 @@ func (r *Registry) Of(obj fsm.Value) *Kind {
 func (r *Registry) Schema() *fsm.Schema {
 	resources := make([]fsm.Resource, len(r.kinds))
 	for i, k := range r.kinds {
-		resources[i] = fsm.Resource{Name: k.StoredAs(), Decode: k.Decode, Indexes: k.Indexes, FromBackup: k.FromBackup}
+		resources[i] = fsm.Resource{Name: k.StoredAs(), Decode: k.Decode, Share: Share, Indexes: k.Indexes, FromBackup: k.FromBackup}
 	}
 	resources = append(resources, fsm.Resource{Name: CustomObjects, Decode: decodeCustom})
 	shared := map[string]fsm.IndexFunc{ByOwner: owners, ByOwnerKind: ownerKinds}
