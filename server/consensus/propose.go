@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -122,11 +123,18 @@ func (p *proposer) loop() {
 			return
 		}
 		resume := p.commits.postpone()
-		for batch := p.queue.take(); len(batch) > 0; batch = p.queue.take() {
+		for batch := p.gather(); len(batch) > 0; batch = p.gather() {
 			p.send(batch)
 		}
 		resume()
 	}
+}
+
+// gather takes the next batch, after the goroutines that are ready have run. An entry costs more than an op, so a busy
+// server gains from the larger batch. An idle server does not wait.
+func (p *proposer) gather() []*proposal {
+	runtime.Gosched()
+	return p.queue.take()
 }
 
 func (p *proposer) send(batch []*proposal) {

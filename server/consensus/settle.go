@@ -10,6 +10,9 @@ import (
 // have committed: no more will come of what was proposed before. It waits for that once in a term, and costs nothing
 // afterwards. It fails with ErrNotLeader, ErrNoQuorum or ErrClosed.
 func (s *Server) Settle(ctx context.Context) (term uint64, err error) {
+	if term := s.leadership.raft.CurrentTerm(); s.leadership.leads() && s.leadership.settled.Load() == term {
+		return term, nil // without the cost of a context
+	}
 	ctx, cancel := s.leadership.life.bounded(ctx)
 	defer cancel()
 	term, err = s.leadership.settle(ctx)

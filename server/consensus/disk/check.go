@@ -31,14 +31,11 @@ func Check(l *raft.Log) error {
 	if string(l.Extensions) != string(checksum(l.Data)) {
 		return fmt.Errorf("entry %d does not have its checksum", l.Index)
 	}
-	if err := fsm.CheckCommand(l.Data); err != nil {
-		return fmt.Errorf("entry %d: %w", l.Index, err)
-	}
 	return nil
 }
 
-// Verify reads the whole log: every entry must be there, in order, and what its leader made. It fails with ErrDamaged or
-// ErrMissingKey.
+// Verify reads the whole log: every entry must be there, in order, readable, and what its leader made. It fails with
+// ErrDamaged or ErrMissingKey.
 func Verify(log raft.LogStore) (err error) {
 	defer RecoverDamage(&err)
 	first, err := log.FirstIndex()
@@ -63,6 +60,12 @@ func Verify(log raft.LogStore) (err error) {
 		term = l.Term
 		if err := Check(&l); err != nil {
 			return fmt.Errorf("%w: %v", ErrDamaged, err)
+		}
+		if l.Type != raft.LogCommand {
+			continue
+		}
+		if err := fsm.CheckCommand(l.Data); err != nil {
+			return fmt.Errorf("%w: entry %d: %v", ErrDamaged, i, err)
 		}
 	}
 	return nil
