@@ -139,7 +139,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		reporter.Run,
 		customKinds.Run,
 		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
-		memory.New().Run,
+		memory.ForServer().Run,
 	}
 	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run,
 		competeFor(ctx, virtualIP, m.raft, cfg.GossipPort)}

@@ -200,6 +200,9 @@ func (q *quota) readBody(r *http.Request, user string) (body []byte, release fun
 			release()
 			return nil, nil, errBusy("the bodies of the requests under way, of this user or of all, take too much memory: try again later")
 		}
+		if counted == 0 {
+			into.Grow(int(min(max(r.ContentLength, 0), bodyStep)) + bytes.MinRead)
+		}
 		counted += bodyStep
 		_, err := io.CopyN(&into, r.Body, bodyStep)
 		switch {

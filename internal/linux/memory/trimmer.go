@@ -42,6 +42,8 @@ type Trimmer struct {
 	Starting bool
 	// Headroom is how many bytes the heap may grow at least between collections under heavy load.
 	Headroom uint64
+	// Lingers keeps the Headroom through quiet moments, which otherwise end it.
+	Lingers bool
 }
 
 // New makes a Trimmer of this process's heap. GOGC is its user's, if set.
@@ -57,7 +59,14 @@ func New() Trimmer {
 // small heap would be collected many times a second.
 func ForProxy() Trimmer {
 	t := New()
-	t.Headroom = 32 << 20
+	t.Headroom, t.Lingers = 32<<20, true
+	return t
+}
+
+// ForServer makes the Trimmer of a server. A burst of writes may use a small part of the machine to save collections.
+func ForServer() Trimmer {
+	t := New()
+	t.Headroom = uint64(min(Limit(os.DirFS("/"))/32, 128<<20))
 	return t
 }
 
@@ -98,13 +107,13 @@ func (t Trimmer) Run(ctx context.Context) {
 		}
 		calm++
 		spare := now.Held - min(now.Held, now.Live)
-		if loaded > 0 || now.Allocated-before > max(quiet, spare/lasting) {
+		if loaded > 0 && t.Lingers || now.Allocated-before > max(quiet, spare/lasting) {
 			calm = 0
 		}
 		before = now.Allocated
 		if calm >= 2 && (t.Starting || spare > max(worth, now.Live/4)) {
 			t.Return()
-			calm, t.Starting = 0, false
+			calm, loaded, t.Starting = 0, 0, false
 			before = t.Read().Allocated
 		}
 	}

@@ -47,22 +47,26 @@ func TestMemoryIsReturnedWhenQuiet(t *testing.T) {
 }
 
 func TestHeadroomEndsWithTheLoad(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		u, start := memory.Usage{Live: 8 << 20, Held: 40 << 20}, time.Now()
-		var percents []int
-		trimmer := memory.Trimmer{Headroom: 32 << 20, Return: func() { u.Held = u.Live }, Spare: func(p int) { percents = append(percents, p) }}
-		trimmer.Read = func() memory.Usage {
-			if time.Since(start) < 10*time.Second {
-				u.Allocated += 50 << 20
+	for lingers, want := range map[bool]time.Duration{false: 11 * time.Second, true: 40 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			u, start := memory.Usage{Live: 8 << 20, Held: 40 << 20}, time.Now()
+			var percents []int
+			var returned time.Duration
+			trimmer := memory.Trimmer{Headroom: 32 << 20, Lingers: lingers, Spare: func(p int) { percents = append(percents, p) }}
+			trimmer.Return = func() { u.Held, returned = u.Live, time.Since(start) }
+			trimmer.Read = func() memory.Usage {
+				if time.Since(start) < 10*time.Second {
+					u.Allocated += 50 << 20
+				}
+				return u
 			}
-			return u
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if trimmer.Run(ctx); !slices.Equal(percents, []int{400, 100}) || u.Held != u.Live {
-			t.Errorf("collected at %v %%, and holds %d bytes", percents, u.Held)
-		}
-	})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if trimmer.Run(ctx); !slices.Equal(percents, []int{400, 100}) || returned != want {
+				t.Errorf("collected at %v %%, and returned memory after %v, want %v", percents, returned, want)
+			}
+		})
+	}
 }
 
 // TestOwnHeap reads real figures.
