@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -36,6 +37,8 @@ type Manager struct {
 	pages []string
 	// spares are shims without a pod.
 	spares *client.Spares
+	// volumeCache shares the reads of ConfigMaps and Secrets.
+	volumeCache volume.Cache
 	// starts are the turns of pods that start.
 	starts turns
 	// allocations tracks the CPU and memory that each pod has.

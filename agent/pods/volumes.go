@@ -101,7 +101,11 @@ var errMounting = errors.New("a volume is being mounted")
 // make fails only while there is a volume without files: an API that is away must not keep a container that had all of
 // them from being restarted. (A tmpfs is lost with the machine's power.)
 func (k *volumeKeeper) make(ctx context.Context, pod *corev1.Pod) error {
-	made, err := k.set.Make(ctx, pod, k.fields(pod))
+	update := k.set.Make
+	if k.places != nil && sameFields(k.shown, pod) && k.refreshed.Load() == k.refreshing {
+		update = k.set.Refresh
+	}
+	made, err := update(ctx, pod, k.fields(pod))
 	switch {
 	case made.Pending && (err == nil || k.state.rec.Volumes && !made.Empty):
 		return errMounting

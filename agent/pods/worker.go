@@ -54,7 +54,7 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}, deadline: loadShimDeadline(state.runs, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
 	shared := volume.Node{Source: m.parts.Sources, Certificates: m.parts.Certificates, CSI: m.parts.CSI, Sized: m.parts.Sized,
-		Paths: m.cfg.Paths, Observe: m.metrics.volumeSetUp}
+		Cache: &m.volumeCache, Paths: m.cfg.Paths, Observe: m.metrics.volumeSetUp}
 	volumes := &volumeKeeper{state: state, cfg: &m.cfg, refresh: &m.refresh, set: volume.New(shared, uid, box.files.volumes(), state.wakeUp, log)}
 	writer := &statusWriter{cluster: m.parts.Cluster, log: log, settled: state.wakeUp, kick: make(chan struct{}, 1), retry: retry}
 	images := &puller{

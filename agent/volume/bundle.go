@@ -38,12 +38,17 @@ type bundle struct {
 	room   int             // of mostBytes
 	// next is when the files are to be gathered again.
 	next time.Time
+	// sharedAfter is as in request.
+	sharedAfter time.Time
 }
+
+func rereadAfter(read time.Time) time.Time { return read.Add(reread + rand.N(spread)) }
 
 // setUpFiles is the setUp of a type that consists of files. gather adds them to a bundle, and medium makes their folder.
 func setUpFiles(medium func(dir string) error, gather func(context.Context, *bundle, request) error) setUpFunc {
 	return func(ctx context.Context, r request) (string, time.Time, error) {
-		b := &bundle{set: r.set, pod: r.pod, volume: r.volume.Name, files: map[string]file{}, next: time.Now().Add(reread + rand.N(spread))}
+		b := &bundle{set: r.set, pod: r.pod, volume: r.volume.Name, files: map[string]file{}, next: rereadAfter(time.Now()),
+			sharedAfter: r.sharedAfter}
 		b.room = r.set.roomFor(b.volume)
 		dir, err := r.home()
 		if err != nil {

@@ -19,7 +19,7 @@ var configMapType = volumeType{
 }
 
 func (b *bundle) fromConfigMap(ctx context.Context, name string, items []corev1.KeyToPath, mode *int32, optional *bool) error {
-	m, err := b.set.node.Source.ConfigMap(ctx, b.pod.Namespace, name)
+	m, err := readObject(ctx, b, "configmaps", name, b.set.node.Source.ConfigMap)
 	if err != nil && !optionalMissing(err, optional) {
 		return err
 	}

@@ -11,7 +11,7 @@
 //
 // layout.go has the folders. Claims, nfs and csi are mounted by goroutines (job.go). remove.go has the end of all volumes.
 //
-// Files follow their sources: the caller repeats Make at Made.Next, and when the pod has changed. Names in the volume are
+// Files follow their sources: the caller calls Refresh at Made.Next, and Make when the pod has changed. Names in the volume are
 // links through "..data", which one rename replaces, so a reader never sees half of a change. A token is renewed after
 // four fifths of its lifetime, and a pod's certificate at the time that its signer names.
 // CopyDeclared makes the volumes that images declare.

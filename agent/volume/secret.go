@@ -19,7 +19,7 @@ var secretType = volumeType{
 }
 
 func (b *bundle) fromSecret(ctx context.Context, name string, items []corev1.KeyToPath, mode *int32, optional *bool) error {
-	s, err := b.set.node.Source.Secret(ctx, b.pod.Namespace, name)
+	s, err := readObject(ctx, b, "secrets", name, b.set.node.Source.Secret)
 	if err != nil && !optionalMissing(err, optional) {
 		return err
 	}

@@ -57,6 +57,7 @@ const (
 // Node is what the volumes of all pods share.
 type Node struct {
 	Source Source
+	Cache  *Cache
 	// Certificates is needed only by pods that mount trust bundles or pod certificates, and CSI and Sized only by pods with such volumes.
 	Certificates Certificates
 	CSI          *csi.Node
@@ -77,6 +78,7 @@ type Set struct {
 	tokens          map[sourceKey]heldToken
 	credentials     map[sourceKey]*credential
 	sizes           map[string]int // of the written files, by volume
+	updated         time.Time      // when the last Make or Refresh ended
 }
 
 // New makes the set of a pod. dir is a folder of its own, in the agent's data. Any goroutine calls wake when Make has news.
@@ -104,12 +106,23 @@ type Made struct {
 // Make makes the pod's volumes, or brings them up to date. With an error, what could be made is. The goroutines of
 // external volumes run until ctx ends, or until Stop.
 func (s *Set) Make(ctx context.Context, pod *corev1.Pod, fields Fields) (Made, error) {
+	return s.update(ctx, request{set: s, pod: pod, fields: fields})
+}
+
+// Refresh is Make for a pod that has not changed, at Made.Next. It may take ConfigMaps and Secrets from the node's Cache.
+func (s *Set) Refresh(ctx context.Context, pod *corev1.Pod, fields Fields) (Made, error) {
+	return s.update(ctx, request{set: s, pod: pod, fields: fields, sharedAfter: s.updated})
+}
+
+func (s *Set) update(ctx context.Context, r request) (Made, error) {
+	defer func() { s.updated = time.Now() }()
 	made := Made{Places: map[string]string{}}
 	var errs []error
-	for i := range pod.Spec.Volumes {
-		v := &pod.Spec.Volumes[i]
+	for i := range r.pod.Spec.Volumes {
+		v := &r.pod.Spec.Volumes[i]
 		t, began := typeOf(v), time.Now()
-		place, next, err := t.setUp(ctx, request{set: s, pod: pod, volume: v, kind: t, entry: filepath.Join(s.dir, v.Name), fields: fields})
+		r.volume, r.kind, r.entry = v, t, filepath.Join(s.dir, v.Name)
+		place, next, err := t.setUp(ctx, r)
 		if made.Places[v.Name] = place; !t.external {
 			s.node.Observe(t.pluginAt(place), began, err)
 		}

@@ -52,6 +52,8 @@ type request struct {
 	kind   *volumeType
 	entry  string // the volume's entry in the set's folder; it may not exist yet
 	fields Fields
+	// sharedAfter allows reads of the Cache that began after it. The zero time allows no cached read.
+	sharedAfter time.Time
 }
 
 // unknownType stands for all types that are not in the table.

@@ -84,7 +84,8 @@ func newFixture(t *testing.T, sources ...corev1.VolumeSource) *fixture {
 	f := &fixture{T: t, dir: t.TempDir(), source: &source{maps: map[string]*corev1.ConfigMap{}, secrets: map[string]*corev1.Secret{}},
 		pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "p"}, Spec: corev1.PodSpec{Containers: []corev1.Container{{}}}}}
 	f.pod.UID, f.woken = "uid", make(chan struct{}, 1)
-	f.node = volume.Node{Source: f.source, Certificates: &f.signer, Paths: nodepaths.Paths{Kubelet: t.TempDir()}, Observe: func(string, time.Time, error) {}}
+	f.node = volume.Node{Source: f.source, Cache: &volume.Cache{}, Certificates: &f.signer, Paths: nodepaths.Paths{Kubelet: t.TempDir()},
+		Observe: func(string, time.Time, error) {}}
 	f.restart()
 	t.Cleanup(f.remove)
 	for i, s := range sources {
