@@ -42,6 +42,11 @@ lint: ## gofmt, go vet, staticcheck, shellcheck and actionlint
 	@if command -v shellcheck >/dev/null; then $(MAKE) lint-scripts; else $(call without,the shell scripts,shellcheck); fi
 	go -C e2e/programs/linters tool actionlint $(CURDIR)/.github/workflows/*.yaml
 
+MEMBERS ?= 1000
+
+gossip-scale: ## gossip with MEMBERS=1000 members in virtual time: all join, a killed member is missed, no other is lost
+	go test -count=1 -timeout 1h -v -run '^TestManyMembers$$' ./internal/gossip -members $(MEMBERS) -quiet 2m
+
 vulncheck: shim ## known vulnerabilities in the code that holt and its shim call; asks Go's vulnerability database
 	govulncheck=$$(go -C e2e/programs/linters tool -n govulncheck); $(SHIM_ENV) "$$govulncheck" -tags '$(SHIM_TAGS)' . ./agent/shim
 

@@ -47,6 +47,8 @@ type Config struct {
 	Port    int
 	// Keys have 32 bytes each. The first key encrypts, and all keys decrypt.
 	Keys [][]byte
+
+	transport memberlist.Transport // nil for real sockets
 }
 
 // MemberName is the name under which a node of a role is in the pool.
@@ -65,6 +67,7 @@ type Pool struct {
 
 	mu      sync.Mutex
 	alive   map[string]string // addresses by name; a copy, because the library changes its own list while it is read
+	at      map[string]int    // how many live members have each address
 	last    map[string]string // the last address of every member that has been alive
 	changed chan struct{}     // closed and replaced at every change
 }
@@ -72,7 +75,7 @@ type Pool struct {
 // Start opens the sockets and begins a pool of one. Run makes it find the others.
 func Start(c Config, log *slog.Logger) (*Pool, error) {
 	p := &Pool{log: log, keys: &memberlist.Keyring{}, alive: map[string]string{}, last: map[string]string{},
-		changed: make(chan struct{})}
+		at: map[string]int{}, changed: make(chan struct{})}
 	if err := p.SetKeys(c.Keys); err != nil {
 		return nil, err
 	}
@@ -85,7 +88,7 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	m.BindPort, m.AdvertisePort = c.Port, c.Port
 	p.port = strconv.Itoa(c.Port)
 	p.name, p.address = c.Name, net.JoinHostPort(c.Address, p.port)
-	m.Keyring = p.keys
+	m.Keyring, m.Transport = p.keys, c.transport
 	m.TCPTimeout = joinTimeout
 	m.ProbeInterval, m.ProbeTimeout, m.SuspicionMult = probeInterval, probeTimeout, suspicionMult
 	m.GossipInterval, m.PushPullInterval = gossipInterval, pushPullInterval
@@ -118,6 +121,7 @@ func (p *Pool) Run(ctx context.Context, known func() []string) {
 }
 
 // join contacts several addresses at once, because a dead one takes joinTimeout and must not delay the others.
+// Each join exchanges the whole list of members, so join skips an address that an earlier answer has brought.
 func (p *Pool) join(ctx context.Context, addresses []string) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -130,6 +134,9 @@ func (p *Pool) join(ctx context.Context, addresses []string) {
 		}
 		wg.Go(func() {
 			defer func() { <-slots }()
+			if p.hasMemberAt(address) {
+				return
+			}
 			if _, err := p.list.Join([]string{address}); err != nil {
 				p.log.Debug("gossip: a member could not be joined", "address", address, "error", err)
 			}
@@ -139,23 +146,31 @@ func (p *Pool) join(ctx context.Context, addresses []string) {
 
 // missing returns the known addresses that no live member has. An address without a port gets the pool's port.
 func (p *Pool) missing(known []string) []string {
-	here := map[string]bool{}
-	p.mu.Lock()
-	for _, address := range p.alive {
-		here[address] = true
-	}
-	p.mu.Unlock()
+	listed := map[string]bool{}
 	var missing []string
 	for _, address := range known {
 		if _, _, err := net.SplitHostPort(address); err != nil {
 			address = net.JoinHostPort(address, p.port)
 		}
-		if !here[address] {
-			here[address] = true // once is enough
+		if !listed[address] && !p.hasMemberAt(address) {
+			listed[address] = true
 			missing = append(missing, address)
 		}
 	}
 	return missing
+}
+
+func (p *Pool) hasMemberAt(address string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.at[address] > 0
+}
+
+// Size returns the number of live members, this member included.
+func (p *Pool) Size() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.alive)
 }
 
 // Port returns the port on which this member listens.
@@ -235,7 +250,13 @@ func (p *Pool) Leave() error { return p.list.Leave(joinTimeout) }
 func (p *Pool) set(name, address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if before, ok := p.alive[name]; ok {
+		if p.at[before]--; p.at[before] == 0 {
+			delete(p.at, before)
+		}
+	}
 	if address != "" {
+		p.at[address]++
 		p.alive[name], p.last[name] = address, address
 	} else {
 		delete(p.alive, name)
