@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -22,6 +23,9 @@ const (
 	mostPlanning = 100 * time.Millisecond
 	// leastRest is the shortest Rest that is worth a timer.
 	leastRest = time.Millisecond
+	// idlePause, for each watched resource, follows changes that concerned no key. A loop that watches everything would
+	// otherwise wake for each write.
+	idlePause = 50 * time.Microsecond
 )
 
 // share is what a namespace has used of a step.
@@ -47,6 +51,9 @@ func Run(ctx context.Context, c Controller, store *fsm.Store, w Writer, log *slo
 	for ctx.Err() == nil {
 		l.settleAll(ctx, l.background.collect(l.dirty), time.Now())
 		l.take()
+		if pause := time.Duration(len(l.Watches)) * idlePause; len(l.dirty) == 0 && pause >= leastRest {
+			sleep.For(ctx, pause)
+		}
 		l.step(ctx)
 		l.wait(ctx)
 	}
