@@ -1,11 +1,13 @@
 package scheduler
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // podCountsBytes bounds the memory of all podCounts. Each has four bytes per slot.
@@ -21,6 +23,7 @@ type podAffinityIndex struct {
 	counting map[string][]*podCounts
 	siblings map[types.UID]*podCounts
 	termsIn  map[string][]*affinityTerm
+	owned    map[types.UID]sets.Set[*placed] // by controller
 	slots    int
 	// keepTerms keeps terms that no pod has any more. Preemption removes pods only briefly, and its checks still refer
 	// to the terms.
@@ -29,7 +32,7 @@ type podAffinityIndex struct {
 
 func newPodAffinityIndex(cache *clusterCache) podAffinityIndex {
 	return podAffinityIndex{cache: cache, counted: map[string]*podCounts{}, terms: map[string]*affinityTerm{}, counting: map[string][]*podCounts{},
-		siblings: map[types.UID]*podCounts{}, termsIn: map[string][]*affinityTerm{}}
+		siblings: map[types.UID]*podCounts{}, termsIn: map[string][]*affinityTerm{}, owned: map[types.UID]sets.Set[*placed]{}}
 }
 
 // podCounts is the number of pods on each node that match all of some terms. Pods with equal terms share the counts.
@@ -50,7 +53,7 @@ type affinityTerm struct {
 	refs     int
 }
 
-// podCounts returns the counts for the terms. The first call for these terms scans all pods.
+// podCounts returns the counts for the terms. The first call for these terms scans all pods, or those of their controller.
 func (c *podAffinityIndex) podCounts(skipTerminating bool, terms ...podMatcher) *podCounts {
 	id := podCountsID(skipTerminating, terms)
 	if t := c.counted[id]; t != nil {
@@ -60,7 +63,11 @@ func (c *podAffinityIndex) podCounts(skipTerminating bool, terms ...podMatcher) 
 		c.forget()
 	}
 	t := &podCounts{terms: terms, skipTerminating: skipTerminating, on: make([]int32, c.slots)}
-	for _, p := range c.cache.pods {
+	pods := maps.Values(c.cache.pods)
+	if terms[0].owner != "" {
+		pods = maps.Keys(c.owned[terms[0].owner])
+	}
+	for p := range pods {
 		c.count(t, p, 1)
 	}
 	c.counted[id] = t
@@ -167,10 +174,20 @@ func (c *podAffinityIndex) recount(p *placed, n int32) {
 	for _, t := range c.counting[""] {
 		c.count(t, p, n)
 	}
-	if s, ok := siblings(p.pod); ok {
-		if t := c.siblings[s.owner]; t != nil {
-			c.count(t, p, n)
-		}
+	s, ok := siblings(p.pod)
+	if !ok {
+		return
+	}
+	if t := c.siblings[s.owner]; t != nil {
+		c.count(t, p, n)
+	}
+	switch owned := c.owned[s.owner]; {
+	case n > 0 && owned == nil:
+		c.owned[s.owner] = sets.New(p)
+	case n > 0:
+		owned.Insert(p)
+	case owned.Delete(p).Len() == 0:
+		delete(c.owned, s.owner)
 	}
 }
 
