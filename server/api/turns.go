@@ -40,5 +40,7 @@ func (t *turns) take(ctx context.Context, resource string, send func() error) er
 			end()
 		}
 	}()
-	return send()
+	err := send()
+	runtime.Gosched() // send has only woken the goroutine that writes to the connection; those must not pile up either
+	return err
 }

@@ -29,7 +29,7 @@ func New() controllers.Controller {
 			resource:   service,
 			"pods":     selectingServices,
 		},
-		Plan: plan,
+		Plan: new(planner).plan,
 	}
 }
 
@@ -73,7 +73,7 @@ func finds(s *corev1.Service) bool {
 	return len(s.Spec.Selector) > 0 && s.Spec.Type != corev1.ServiceTypeExternalName
 }
 
-func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
+func (c *planner) plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
 	lives := ok && stored.Value.GetDeletionTimestamp() == nil
@@ -101,13 +101,25 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	}
 	p.Rest = controllers.RestAfter(costOfEndpoint * endpoints)
 	if len(p.Changes) > 0 { // each node gets each slice
-		nodes := 0
-		for range v.List("nodes", "") {
-			nodes++
-		}
-		p.Rest = controllers.RestAfter(costOfEndpoint*endpoints + costOfNode*nodes)
+		p.Rest = controllers.RestAfter(costOfEndpoint*endpoints + costOfNode*c.countNodes(v))
 	}
 	return p
+}
+
+// planner remembers the number of nodes from plan to plan.
+type planner struct {
+	counted fsm.Stamp
+	nodes   int
+}
+
+func (c *planner) countNodes(v fsm.View) int {
+	if stamp := v.Stamp("nodes"); stamp != c.counted {
+		c.counted, c.nodes = stamp, 0
+		for range v.List("nodes", "") {
+			c.nodes++
+		}
+	}
+	return c.nodes
 }
 
 // What an endpoint and the sending of a change to a node cost, in pods that a plan reads. So with 2,500 nodes or 5,000 endpoints,
