@@ -1,17 +1,14 @@
 package hollow
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/holt-project/holt/e2e/bench/peers/work"
 )
@@ -50,6 +47,7 @@ type Agents struct {
 
 	count   int
 	resumed atomic.Int64
+	failed  atomic.Pointer[error]
 	wg      sync.WaitGroup
 }
 
@@ -57,18 +55,13 @@ type Agents struct {
 func (a *Agents) Connect(ctx context.Context, count int) error {
 	revision, err := a.revision(ctx)
 	for ; err == nil && a.count < count; a.count++ {
-		transport := &http.Transport{TLSClientConfig: a.TLS.Clone(), ForceAttemptHTTP2: true, DisableCompression: true}
-		if a.Holt {
-			transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: time.Second, PingTimeout: 40 * time.Second}
-		}
-		context.AfterFunc(ctx, transport.CloseIdleConnections)
-		for _, path := range watchesOf(Name(a.count), a.Holt) {
-			w := agentWatch{a, transport, Name(a.count), path}
-			body, err := w.open(ctx, revision)
-			if err != nil {
-				return err
-			}
-			a.wg.Go(func() { w.hold(ctx, body) })
+		var c *connection
+		if c, err = a.dial(ctx, Name(a.count), revision); err == nil {
+			a.wg.Go(func() {
+				if err := c.hold(ctx); ctx.Err() == nil {
+					a.failed.CompareAndSwap(nil, &err)
+				}
+			})
 		}
 	}
 	return err
@@ -77,8 +70,14 @@ func (a *Agents) Connect(ctx context.Context, count int) error {
 // Resumed counts the watches that the server has ended.
 func (a *Agents) Resumed() int64 { return a.resumed.Load() }
 
-// Wait returns when all agents have ended.
-func (a *Agents) Wait() { a.wg.Wait() }
+// Wait returns when all agents have ended, with the error of the first that lost its connection.
+func (a *Agents) Wait() error {
+	a.wg.Wait()
+	if err := a.failed.Load(); err != nil {
+		return fmt.Errorf("an agent lost its connection: %w", *err)
+	}
+	return nil
+}
 
 func (a *Agents) revision(ctx context.Context) (string, error) {
 	body, err := a.Admin.Open(ctx, work.Request{Method: http.MethodGet, Path: "/api/v1/namespaces", Query: "limit=1"})
@@ -90,46 +89,4 @@ func (a *Agents) revision(ctx context.Context) (string, error) {
 	}
 	err = errors.Join(json.NewDecoder(body).Decode(&list), body.Close())
 	return list.Metadata.ResourceVersion, err
-}
-
-type agentWatch struct {
-	*Agents
-	transport  *http.Transport
-	node, path string
-}
-
-func (w agentWatch) open(ctx context.Context, revision string) (io.ReadCloser, error) {
-	url := w.API + w.path + "&watch=1&allowWatchBookmarks=true&resourceVersion=" + revision
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
-	}
-	request.Header = http.Header{"Impersonate-User": {"system:node:" + w.node}, "Impersonate-Group": {"system:nodes"}}
-	response, err := w.transport.RoundTrip(request)
-	if err != nil {
-		return nil, err
-	}
-	if response.StatusCode != http.StatusOK {
-		text, err := io.ReadAll(io.LimitReader(response.Body, 500))
-		return nil, errors.Join(fmt.Errorf("watch %s: %s: %s", w.path, response.Status, text), err, response.Body.Close())
-	}
-	return response.Body, nil
-}
-
-// hold reads a watch, and opens it again whenever it ends.
-func (w agentWatch) hold(ctx context.Context, body io.ReadCloser) {
-	for {
-		if body != nil {
-			_, _ = io.Copy(io.Discard, body) // each end is counted
-			_ = body.Close()
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Second):
-		}
-		w.resumed.Add(1)
-		revision, _ := w.revision(ctx) // after a failure, the watch begins anywhere, or is counted again
-		body, _ = w.open(ctx, cmp.Or(revision, "0"))
-	}
 }

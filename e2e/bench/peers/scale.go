@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/holt-project/holt/e2e/bench/figures"
@@ -88,7 +89,7 @@ func (v *visit) rollouts(ctx context.Context) error {
 }
 
 // scale fills the cluster, connects an agent for each node, and measures it at rest and during a rollout.
-func (v *visit) scale(ctx context.Context) error {
+func (v *visit) scale(ctx context.Context) (err error) {
 	nodes := v.hollow.Count()
 	rolling := app{podSpace, "rolling", int64(min(nodes, 1000))}
 	if err := errors.Join(v.populate(ctx, int64(nodes)), v.runApp(ctx, rolling)); err != nil {
@@ -97,15 +98,14 @@ func (v *visit) scale(ctx context.Context) error {
 	v.table.AddReading("nodes", v.side, figures.Count, float64(nodes))
 	v.table.AddReading("pods", v.side, figures.Count, float64(v.hollow.Running()))
 	agents := &hollow.Agents{API: v.cluster.APIs()[0], TLS: v.cluster.TLS(), Holt: v.side == ours, Admin: v.load.Clients[0]}
-	defer agents.Wait()
+	defer func() { err = errors.Join(err, agents.Wait()) }()
 	ctx, disconnect := context.WithCancel(ctx)
 	defer disconnect()
 	var costs [2]time.Duration
-	var idle float64
 	for i, count := range []int{fewAgents, nodes} {
 		err := errors.Join(agents.Connect(ctx, count), pause(ctx, 2*v.settle))
 		if err == nil {
-			idle, costs[i], err = v.costOfWrite(ctx, int64(i))
+			costs[i], err = v.costOfWrite(ctx, int64(i)*2*v.pods)
 		}
 		if err != nil {
 			return err
@@ -113,11 +113,16 @@ func (v *visit) scale(ctx context.Context) error {
 	}
 	v.table.AddTimes(fmt.Sprintf("CPU time for a write, with %d agents", fewAgents), v.side, costs[0])
 	v.table.AddTimes("CPU time for a write, with all agents", v.side, costs[1])
-	v.table.Add("at rest: CPU, of one core", v.side, figures.Percent, 100*idle)
+	v.table.Add("all agents against few", v.side, figures.Count, costs[1].Seconds()/costs[0].Seconds())
+	cpu, took, err := v.spend(func() error { return pause(ctx, 24*v.settle) }) // Go collects garbage every two minutes at least
+	if err != nil {
+		return err
+	}
+	v.table.Add("at rest: CPU, of one core", v.side, figures.Percent, 100*cpu.Seconds()/took.Seconds())
 	if err := v.weigh(ctx, "at rest: memory"); err != nil {
 		return err
 	}
-	err := v.rollOutBesideWrites(ctx, rolling)
+	err = v.rollOutBesideWrites(ctx, rolling)
 	v.table.Add("watches that were cut", v.side, figures.Count, float64(agents.Resumed()))
 	return err
 }
@@ -139,19 +144,26 @@ func (v *visit) populate(ctx context.Context, apps int64) error {
 	return v.hollow.Await(ctx, v.hollow.Running, apps*podsOnNode)
 }
 
-// costOfWrite returns the part of a core that the servers take at rest, and what each of a series of writes adds to that.
-func (v *visit) costOfWrite(ctx context.Context, series int64) (idle float64, each time.Duration, err error) {
-	cpu, took, err := v.spend(func() error { return pause(ctx, 4*v.settle) })
-	if idle = cpu.Seconds() / took.Seconds(); err != nil {
-		return 0, 0, err
-	}
-	cpu, took, err = v.spend(func() (err error) {
-		for n := int64(0); n < v.pods && err == nil; n++ {
-			_, err = v.load.Clients[0].Do(ctx, working.CreateConfigMap(series*v.pods+n))
+// costOfWrite returns the CPU time that a write adds to what the servers take at rest. Each series of writes is followed by a rest
+// that is as long. It is the median of the series, because one collection of garbage costs more than all of them.
+func (v *visit) costOfWrite(ctx context.Context, first int64) (time.Duration, error) {
+	var costs [11]time.Duration
+	writes := v.pods / 10
+	for i := range costs {
+		busy, took, err := v.spend(func() (err error) {
+			for end := first + writes; first < end && err == nil; first++ {
+				_, err = v.load.Clients[0].Do(ctx, working.CreateConfigMap(first))
+			}
+			return err
+		})
+		idle, _, errIdle := v.spend(func() error { return pause(ctx, took) })
+		if err := errors.Join(err, errIdle); err != nil {
+			return 0, err
 		}
-		return err
-	})
-	return idle, (cpu - time.Duration(idle*float64(took))) / time.Duration(v.pods), err
+		costs[i] = (busy - idle) / time.Duration(writes)
+	}
+	slices.Sort(costs[:])
+	return costs[len(costs)/2], nil
 }
 
 // rollOutBesideWrites takes the time of another client's writes. They are due every 20 ms, and count from then.
