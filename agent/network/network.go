@@ -36,6 +36,8 @@ type Network struct {
 	overlay    *overlay
 	peering    *peering
 	forwarding forwarding
+	// unreadRoutes counts down to the next periodic reading of the routes.
+	unreadRoutes int
 }
 
 // Setup prepares the network namespace of the calling thread: forwarding, the service range, the way back

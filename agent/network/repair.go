@@ -25,6 +25,8 @@ const (
 	repairPause = 300 * time.Millisecond
 	// resyncInterval retries failed repairs, and finds changes that send no notification, as iptables-legacy's.
 	resyncInterval = 10 * time.Second
+	// routesPerResync spreads the cost of reading all routes without a notification: with more peers, fewer passes do it.
+	routesPerResync = 100
 )
 
 var routingGroups = map[int][]int{
@@ -186,10 +188,11 @@ func (n *Network) reroute(family netip.Addr, node string, filtered bool) {
 // repair is one pass of Run, in the node's namespace. Unless it is full, it reads routes and firewalls only after a change.
 func (n *Network) repair(full bool) error {
 	restored, foreign, err := n.tables.ensure()
-	if full {
+	if full && n.routesAreDue() {
 		n.wakeups.paths.Store(true)
+		n.wakeups.routing.Store(true)
 	}
-	if n.wakeups.routing.Swap(false) || full {
+	if n.wakeups.routing.Swap(false) {
 		written, routingErr := n.ensureRouting()
 		restored, err = append(restored, written...), errors.Join(err, routingErr)
 		if routingErr != nil {
@@ -205,6 +208,17 @@ func (n *Network) repair(full bool) error {
 		}
 	}
 	return err
+}
+
+// routesAreDue counts a full pass, and reports whether it reads the routes. The first pass does.
+func (n *Network) routesAreDue() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.unreadRoutes -= routesPerResync; n.unreadRoutes > 0 {
+		return false
+	}
+	n.unreadRoutes = len(n.peering.subnets)
+	return true
 }
 
 // ensureRouting writes the missing sysctls, rules and routes, and names them. It runs in the node's namespace.
