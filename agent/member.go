@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/linux/kernel"
 	"github.com/holt-project/holt/internal/pki"
 )
 
@@ -67,6 +68,7 @@ func startGossip(t *tasks, cfg *Config, self member) (*gossip.Pool, error) {
 		return addresses
 	}
 	t.start(func(ctx context.Context) { pool.Run(ctx, peers) })
+	t.start(func(ctx context.Context) { kernel.FitNeighbours(ctx, pool, cfg.Log) })
 	return pool, nil
 }
 

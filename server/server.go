@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/kernel"
 	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/api"
@@ -130,6 +131,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 
 	atOnce := []service{
 		func(ctx context.Context) { m.gossip.Run(ctx, gossipPeers) },
+		func(ctx context.Context) { kernel.FitNeighbours(ctx, m.gossip, cfg.Log) },
 		func(ctx context.Context) { m.raft.Lead(ctx, lead) },
 		m.keyring.Run,
 		c.apiServers.Run,

@@ -48,6 +48,8 @@ type Size struct {
 	AgentFlags, ServerFlags map[string]string
 	// IPFamily is IPv4 by default.
 	IPFamily localcluster.IPFamily
+	// Timeout is as in localcluster.Options.
+	Timeout time.Duration
 }
 
 // Up starts a cluster that reaches nothing beyond this machine. Its caller calls Down.
@@ -55,7 +57,7 @@ func Up(ctx context.Context, p Programs, name string, size Size, log *slog.Logge
 	s, err := localcluster.Up(ctx, localcluster.Options{
 		Name: name, Servers: size.Servers, Agents: size.Agents, Binary: p.Holt, Images: p.Images, Log: log,
 		ServerAgents: size.Combined, VirtualIP: size.Combined, IPFamily: size.IPFamily, LoadBalancers: size.LoadBalancers,
-		AgentFlags: size.AgentFlags, ServerFlags: size.ServerFlags, Offline: true,
+		AgentFlags: size.AgentFlags, ServerFlags: size.ServerFlags, Offline: true, Timeout: size.Timeout,
 	})
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/kernel"
 )
 
 // cleanupTimeout bounds the removal of a cluster that did not become ready, after its caller's context has ended.
@@ -77,6 +78,9 @@ func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 	defer cancel()
 	if err := s.claim(ctx, o); err != nil {
 		return err
+	}
+	if err := kernel.CheckNeighbours(len(s.hosts) * len(s.hosts)); err != nil {
+		o.Log.Warn("the hosts may not reach each other", "error", err)
 	}
 	resolvers, err := machineResolvConf(resolvConfSources)
 	if err != nil {
