@@ -141,6 +141,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Authz:            users.authz,
 		NeedsCredentials: needsCredentials(users.issuers),
 		Start:            api.Start{CaughtUp: m.raft.CaughtUp, Early: earlyPaths},
+		CutOff:           &m.cutOff,
 		Discovery:        discovery.New(m.kinds, apis),
 		OpenAPI:          docs,
 		Aggregator:       c.apiServers,

@@ -46,6 +46,7 @@ type member struct {
 	keyring *keyring.Manager
 	gossip  *gossip.Pool
 	backups backup.Service
+	cutOff  api.CutOff
 }
 
 // openMember opens the ports and the Raft storage. If it fails, it leaves nothing open.

@@ -133,6 +133,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		func(ctx context.Context) { m.gossip.Run(ctx, gossipPeers) },
 		func(ctx context.Context) { kernel.FitNeighbours(ctx, m.gossip, cfg.Log) },
 		func(ctx context.Context) { m.raft.Lead(ctx, lead) },
+		func(ctx context.Context) { m.cutOff.Run(ctx, m.raft) },
 		m.keyring.Run,
 		c.apiServers.Run,
 		c.customMetrics.Run,

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -52,6 +53,8 @@ type Config struct {
 	Auth       Authenticator
 	Authz      Authorizer
 	Start      Start
+	// CutOff may be nil. The caller runs it.
+	CutOff *CutOff
 	// NeedsCredentials reports whether an anonymous request for the path gets 401. It may be nil.
 	NeedsCredentials func(path string) bool
 	// Discovery serves /api and /apis down to the group versions; OpenAPI serves /openapi/. nil answers 404.
@@ -110,6 +113,7 @@ var DefaultVersion = version.Info{
 
 // withDefaults replaces zero values with their defaults.
 func (c Config) withDefaults() Config {
+	c.CutOff = cmp.Or(c.CutOff, &CutOff{})
 	if c.RequestTimeout <= 0 {
 		c.RequestTimeout = maxRequestTimeout
 	}

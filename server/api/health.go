@@ -59,13 +59,7 @@ func (p *openPaths) handler(path string) http.HandlerFunc {
 
 func (p *openPaths) caughtUp() bool { return p.start.behind(ended, 0) == nil }
 
-func (p *openPaths) hasLeader() bool {
-	if p.leadership == nil {
-		return false
-	}
-	name, _, self := p.leadership.Leader()
-	return self || name != ""
-}
+func (p *openPaths) hasLeader() bool { return p.leadership != nil && hasLeader(p.leadership) }
 
 func (p *openPaths) version(w http.ResponseWriter, r *http.Request) {
 	if !p.reads(w, r) {

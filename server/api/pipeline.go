@@ -68,7 +68,8 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 		return
 	}
 	if stream := s.cfg.Streams[info.Path]; stream != nil {
-		s.streaming(x, &request{http: r, user: user}, func() { stream(x, r, user) })
+		feed := &request{http: r, user: user}
+		s.watching(x, feed, func() { stream(x, feed.http, user) })
 		return
 	}
 	if !info.ResourceRequest {
@@ -172,7 +173,7 @@ func (s *Server) resource(w *responseWriter, r *request, forwarded bool) {
 	case streams(r):
 		s.streaming(w, r, func() { s.connects.serve(w, r) })
 	case r.info.Verb == "watch":
-		s.streaming(w, r, func() { s.watches.serve(w, r) })
+		s.watching(w, r, func() { s.watches.serve(w, r) })
 	case r.kind.Computed:
 		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.computed.serve(w, r) })
 	case r.isReview():

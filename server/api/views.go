@@ -75,7 +75,7 @@ func (v *view) event(e storage.Event) (fsm.EventType, *viewItem) {
 func (s *Server) serveView(w *responseWriter, r *request, v *view) {
 	r.kind = s.cfg.Kinds.ByResource(v.resource)
 	if r.info.Verb == "watch" {
-		s.streaming(w, r, func() { s.watches.watchView(w, r, v) })
+		s.watching(w, r, func() { s.watches.watchView(w, r, v) })
 	} else {
 		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.watches.listView(w, r, v) })
 	}
