@@ -2,7 +2,6 @@ package stats
 
 import (
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
 // tick is the unit of /proc/stat: USER_HZ, which is 100 on every architecture that Linux runs on today.
@@ -51,7 +51,7 @@ func bootTime() time.Time {
 }
 
 func statLine(name string) ([]string, error) {
-	data, err := os.ReadFile("/proc/stat")
+	data, err := kernelfile.Read("/proc/stat")
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func statLine(name string) ([]string, error) {
 
 // nodeMemory reads /proc/meminfo, because the root of the control groups does not say in v2.
 func nodeMemory() (*nodestats.Memory, error) {
-	data, err := os.ReadFile("/proc/meminfo")
+	data, err := kernelfile.Read("/proc/meminfo")
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func fileSystem(dir string) *nodestats.FS {
 
 // processIDs counts threads, each of which has an ID, against the most that the kernel gives out.
 func processIDs() (*nodestats.PIDs, error) {
-	load, err := os.ReadFile("/proc/loadavg")
+	load, err := kernelfile.Read("/proc/loadavg")
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func processIDs() (*nodestats.PIDs, error) {
 		out.Used = &used
 	}
 	for _, file := range []string{"/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max"} {
-		text, err := os.ReadFile(file)
+		text, err := kernelfile.Read(file)
 		if err != nil {
 			return nil, err
 		}

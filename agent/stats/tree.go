@@ -3,7 +3,6 @@ package stats
 import (
 	"context"
 	"errors"
-	"io"
 	"math"
 	"os"
 
@@ -36,12 +35,13 @@ type level struct {
 }
 
 // tree is being read. What containers write may change while it is, and be made to lead readers astray: no link is
-// followed, no other file system entered, and however deep the tree is, one folder is open.
+// followed, no other file system entered, and however deep the tree is, two folders are open at most.
 type tree struct {
-	at   *os.File
+	at   int // the descriptor of the last folder of way
 	disk uint64
 	size size
 	way  []level
+	left int // folders of all levels that are still to be read
 }
 
 // measureTree adds up what is below a folder, which may be missing. What goes meanwhile may be missed.
@@ -54,15 +54,15 @@ func measureTree(ctx context.Context, dir string) (size, error) {
 		return size{}, &os.PathError{Op: "measure", Path: dir, Err: err}
 	}
 	t := &tree{at: top}
-	defer func() { t.at.Close() }()
+	defer func() { unix.Close(t.at) }()
 	var st unix.Stat_t
-	if err := unix.Fstat(int(top.Fd()), &st); err != nil {
+	if err := unix.Fstat(top, &st); err != nil {
 		return size{}, err
 	}
 	t.disk = st.Dev
 	t.size.count(&st)
 	err = t.enter(top, st.Ino)
-	for err == nil && len(t.way) > 0 && ctx.Err() == nil {
+	for err == nil && t.left > 0 && ctx.Err() == nil {
 		err = t.step()
 	}
 	return t.size, errors.Join(err, ctx.Err())
@@ -73,74 +73,77 @@ func (t *tree) step() error {
 	here := &t.way[len(t.way)-1]
 	if n := len(here.folders); n > 0 {
 		name := here.folders[n-1]
-		here.folders = here.folders[:n-1]
-		next, err := openFolder(int(t.at.Fd()), name)
+		here.folders, t.left = here.folders[:n-1], t.left-1
+		next, err := openFolder(t.at, name)
 		if err != nil {
 			return nil // removed, or something else by now
 		}
 		var st unix.Stat_t
-		if err := unix.Fstat(int(next.Fd()), &st); err != nil || st.Dev != t.disk {
-			return errors.Join(err, next.Close())
+		if err := unix.Fstat(next, &st); err != nil || st.Dev != t.disk {
+			return errors.Join(err, unix.Close(next))
 		}
 		return t.enter(next, st.Ino)
 	}
 	t.way = t.way[:len(t.way)-1]
-	if len(t.way) == 0 {
-		return nil
-	}
-	up, err := openFolder(int(t.at.Fd()), "..")
+	up, err := openFolder(t.at, "..")
 	if err != nil {
 		return err
 	}
 	var st unix.Stat_t
-	if err := unix.Fstat(int(up.Fd()), &st); err != nil || st.Ino != t.way[len(t.way)-1].inode || st.Dev != t.disk {
-		t.way = nil // the folder was moved away while it was read: the rest is for the next time
-		return errors.Join(err, up.Close())
+	if err := unix.Fstat(up, &st); err != nil || st.Ino != t.way[len(t.way)-1].inode || st.Dev != t.disk {
+		t.left = 0 // the folder was moved away while it was read: the rest is for the next time
+		return errors.Join(err, unix.Close(up))
 	}
 	return t.move(up)
 }
 
-func (t *tree) move(to *os.File) error {
+func (t *tree) move(to int) error {
 	if to == t.at {
 		return nil
 	}
-	err := t.at.Close()
+	err := unix.Close(t.at)
 	t.at = to
 	return err
 }
 
-// enter counts what is right below a folder, and goes on from there.
-func (t *tree) enter(dir *os.File, inode uint64) error {
-	if err := t.move(dir); err != nil {
-		return err
+// enter counts what is right below a folder. If there are folders among that, the walk goes on from there.
+func (t *tree) enter(dir int, inode uint64) error {
+	folders, err := t.countEntries(dir)
+	if len(folders) == 0 && dir != t.at {
+		return errors.Join(err, unix.Close(dir))
 	}
-	here := level{inode: inode}
+	t.way, t.left = append(t.way, level{inode, folders}), t.left+len(folders)
+	return errors.Join(err, t.move(dir))
+}
+
+// countEntries counts the entries of a folder, and returns the names of those that are folders.
+func (t *tree) countEntries(dir int) (folders []string, err error) {
+	var entries [8 << 10]byte
 	for {
-		names, err := dir.Readdirnames(1024)
+		n, err := unix.Getdents(dir, entries[:])
+		if errors.Is(err, unix.EINTR) {
+			continue
+		}
+		if n == 0 || errors.Is(err, unix.ENOENT) {
+			return folders, nil
+		}
+		if err != nil {
+			return nil, os.NewSyscallError("getdents", err)
+		}
+		_, _, names := unix.ParseDirent(entries[:n], -1, nil)
 		for _, name := range names {
 			var st unix.Stat_t
-			if unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil || st.Dev != t.disk {
+			if unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil || st.Dev != t.disk {
 				continue
 			}
 			t.size.count(&st)
 			if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-				here.folders = append(here.folders, name)
+				folders = append(folders, name)
 			}
-		}
-		if err != nil {
-			t.way = append(t.way, here)
-			if errors.Is(err, io.EOF) || errors.Is(err, unix.ENOENT) {
-				return nil
-			}
-			return err
 		}
 	}
 }
 
-func openFolder(below int, name string) (*os.File, error) {
-	fd, err := unix.Openat(below, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), name), nil
+func openFolder(below int, name string) (int, error) {
+	return unix.Openat(below, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 }

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
 // mount is one mounted hierarchy.
@@ -61,7 +63,7 @@ func mounted() ([]mount, error) {
 // findMounts reads the hierarchies from this process's mount table, each once. It stops when it has all
 // hierarchies that the kernel lists for this process, which is usually before the pods' mounts.
 func findMounts() ([]mount, error) {
-	own, err := readFile("/proc/self/cgroup")
+	own, err := kernelfile.Read("/proc/self/cgroup")
 	if err != nil {
 		return nil, err
 	}
@@ -209,9 +211,9 @@ func gone(err error) error {
 }
 
 func readProcs(dir string) ([]int, error) {
-	data, err := readFile(filepath.Join(dir, "cgroup.procs"))
+	data, err := kernelfile.Read(filepath.Join(dir, "cgroup.procs"))
 	if errors.Is(err, unix.EOPNOTSUPP) { // a threaded group lists only threads
-		data, err = readFile(filepath.Join(dir, "cgroup.threads"))
+		data, err = kernelfile.Read(filepath.Join(dir, "cgroup.threads"))
 	}
 	if err != nil {
 		return nil, gone(err)

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
 // Counters are the figures of a group, and of the groups below it, that only monitoring reads.
@@ -28,7 +30,7 @@ type DiskIO struct{ Reads, Writes, ReadBytes, WrittenBytes uint64 }
 func (g *Group) Counters() (Counters, error) {
 	c := Counters{Disks: map[string]DiskIO{}}
 	dir, v2, _ := g.dirOf("memory")
-	stat, err := readFile(filepath.Join(dir, "memory.stat"))
+	stat, err := kernelfile.Read(filepath.Join(dir, "memory.stat"))
 	if err != nil {
 		return c, missing(err)
 	}
@@ -51,7 +53,7 @@ func (g *Group) readThrottling(c *Counters) error {
 	if !ok {
 		return nil
 	}
-	stat, err := readFile(filepath.Join(dir, "cpu.stat"))
+	stat, err := kernelfile.Read(filepath.Join(dir, "cpu.stat"))
 	c.Periods, c.ThrottledPeriods = keyed(stat, "nr_periods"), keyed(stat, "nr_throttled")
 	if c.Throttled = time.Duration(keyed(stat, "throttled_time")); v2 {
 		c.Throttled = time.Duration(keyed(stat, "throttled_usec")) * time.Microsecond
@@ -65,7 +67,7 @@ func (g *Group) readDisks(disks map[string]DiskIO) error {
 		return nil
 	}
 	if v2 {
-		stat, err := readFile(filepath.Join(dir, "io.stat"))
+		stat, err := kernelfile.Read(filepath.Join(dir, "io.stat"))
 		for line := range strings.Lines(string(stat)) { // 8:0 rbytes=1 wbytes=2 rios=3 wios=4
 			device, rest, _ := strings.Cut(line, " ")
 			if pairs := []byte(strings.NewReplacer(" ", "\n", "=", " ").Replace(rest)); strings.Contains(rest, "rbytes=") {
@@ -74,11 +76,11 @@ func (g *Group) readDisks(disks map[string]DiskIO) error {
 		}
 		return err
 	}
-	bytes, err := readFile(filepath.Join(dir, "blkio.throttle.io_service_bytes_recursive"))
+	bytes, err := kernelfile.Read(filepath.Join(dir, "blkio.throttle.io_service_bytes_recursive"))
 	if err != nil {
 		return err
 	}
-	requests, err := readFile(filepath.Join(dir, "blkio.throttle.io_serviced_recursive"))
+	requests, err := kernelfile.Read(filepath.Join(dir, "blkio.throttle.io_serviced_recursive"))
 	if err != nil {
 		return err
 	}

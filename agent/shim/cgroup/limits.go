@@ -11,6 +11,8 @@ import (
 
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
 // SetShares makes the group and sets its CPU weight among its siblings, in v1's cpu.shares (1024 is the default).
@@ -98,7 +100,7 @@ func makeWithController(g *Group, v1Name, v2Name string) (dir string, v2 bool, e
 }
 
 func listsController(dir, file, controller string) bool {
-	data, err := readFile(filepath.Join(dir, file))
+	data, err := kernelfile.Read(filepath.Join(dir, file))
 	return err == nil && slices.Contains(strings.Fields(string(data)), controller)
 }
 

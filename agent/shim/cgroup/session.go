@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+
+	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
 // KillSession kills a session leader, the members of its session, and their descendants, as far as they are in the group.
@@ -51,7 +53,7 @@ type ancestry struct{ parent, session int }
 
 // ancestryOf reads proc_pid_stat(5). ok is false if the process has ended.
 func ancestryOf(pid int) (a ancestry, ok bool) {
-	stat, err := readFile(fmt.Sprintf("/proc/%d/stat", pid))
+	stat, err := kernelfile.Read(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return a, false
 	}

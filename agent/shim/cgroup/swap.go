@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
 // memswLimit is v1's limit of memory and swap together. The kernel keeps it at or above the limit of memory.
@@ -25,7 +27,7 @@ func (g *Group) WithoutSwap(setLimits func() error) error {
 		return err
 	}
 	err := setLimits()
-	limit, readErr := readFile(filepath.Join(dir, "memory.limit_in_bytes"))
+	limit, readErr := kernelfile.Read(filepath.Join(dir, "memory.limit_in_bytes"))
 	if readErr != nil {
 		return errors.Join(err, gone(readErr))
 	}

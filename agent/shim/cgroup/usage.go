@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
 // Usage is what the processes of a group, and of those below it, take.
@@ -36,7 +38,7 @@ func (g *Group) Usage() (Usage, error) {
 	if u.Memory, err = readNumber(filepath.Join(dir, used)); err != nil {
 		return Usage{}, err
 	}
-	stat, err := readFile(filepath.Join(dir, "memory.stat"))
+	stat, err := kernelfile.Read(filepath.Join(dir, "memory.stat"))
 	if err != nil {
 		return Usage{}, missing(err)
 	}
@@ -54,7 +56,7 @@ func (g *Group) cpu() (time.Duration, error) {
 		n, err := readNumber(filepath.Join(dir, "cpuacct.usage"))
 		return time.Duration(n), err
 	}
-	stat, err := readFile(filepath.Join(dir, "cpu.stat"))
+	stat, err := kernelfile.Read(filepath.Join(dir, "cpu.stat"))
 	return time.Duration(keyed(stat, "usage_usec")) * time.Microsecond, missing(err)
 }
 
@@ -101,7 +103,7 @@ func keyed(text []byte, key string) uint64 {
 }
 
 func readNumber(path string) (uint64, error) {
-	data, err := readFile(path)
+	data, err := kernelfile.Read(path)
 	if err != nil {
 		return 0, missing(err)
 	}

@@ -1,4 +1,4 @@
-package cgroup
+package kernelfile
 
 import (
 	"errors"
@@ -7,20 +7,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readFile is os.ReadFile for the kernel's small files, without the poller: half of the calls, for files that are read by
-// the hundred.
-func readFile(path string) ([]byte, error) {
+// Read is os.ReadFile without Go's poller. The kernel's files can be polled, so os.ReadFile doubles the system calls and wakes
+// another thread.
+func Read(path string) ([]byte, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: path, Err: err}
 	}
 	defer unix.Close(fd)
-	text := make([]byte, 0, 8<<10)
-	for {
-		if len(text) == cap(text) {
-			text = append(text, 0)[:len(text)]
-		}
-		n, err := unix.Read(fd, text[len(text):cap(text)])
+	var chunk [4 << 10]byte
+	for text := []byte{}; ; {
+		n, err := unix.Read(fd, chunk[:])
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case err != nil:
@@ -28,7 +25,7 @@ func readFile(path string) ([]byte, error) {
 		case n == 0:
 			return text, nil
 		default:
-			text = text[:len(text)+n]
+			text = append(text, chunk[:n]...)
 		}
 	}
 }
