@@ -1,13 +1,18 @@
 # Benchmarks, and the figures in the pages.
 
 # Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
-TABLES ?= cluster cluster-volumes cluster-sized peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout
+TABLES ?= cluster cluster-volumes cluster-sized cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout
 BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
 peers:
 	cd e2e/programs/peers && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(CURDIR)/bin/peers/ \
 		./apiserver ./etcd ./scheduler ./controllermanager
+
+# The programs of a Kubernetes node. The pause of its pods is built from Kubernetes' own source, as its image is.
+peers-node: peers
+	cd e2e/programs/peers && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(CURDIR)/bin/peers/ ./kubelet
+	$(CC) -Os -static -s -o bin/peers/pause $$(go -C e2e/programs/peers list -m -f '{{.Dir}}' k8s.io/kubernetes)/build/pause/linux/pause.c
 
 coredns:
 	nice -n 5 go -C e2e/programs/coredns build -ldflags '-s -w' -o $(CURDIR)/bin/coredns ./kubernetes
@@ -21,9 +26,12 @@ PEERS_dns     = dnsperf
 
 PEERS_cluster-sized = fio e2fsprogs
 
+PEERS_cluster-kubernetes = $(PEERS_cluster) $(PEERS_images) containernetworking-plugins
+
 # Everything is built first, so that no compiler runs between the measurements.
 bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns) \
-		$(if $(filter cluster-volumes,$(TABLES)),suite-storage) $(if $(filter cluster-sized,$(TABLES)),postgresql)
+		$(if $(filter cluster-volumes,$(TABLES)),suite-storage) $(if $(filter cluster-sized,$(TABLES)),postgresql) \
+		$(if $(filter cluster-kubernetes,$(TABLES)),peers-node)
 	$(call install,$(sort $(foreach table,$(TABLES),$(PEERS_$(table)))))
 	go build -ldflags '-s -w' -o bin/bench/ ./e2e/bench/...
 

@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -34,46 +32,54 @@ func (b *bench) burst(ctx context.Context) error {
 	}
 	agent := b.cluster.Agents()[0]
 	for run := range b.Rounds {
-		took, err := b.each(ctx, harness.PodsKind, func(ctx context.Context, i int) error {
-			return b.cluster.API.Create(ctx, harness.PodsKind, oneOfMany(fmt.Sprintf("burst-%d-%d", run, i), agent.Name))
-		}, running)
-		if err != nil {
-			return err
-		}
-		b.table.AddTimes(fmt.Sprintf("%d pods on one node, from create to Running", burstPods), holt, took)
-		if run == 0 {
-			if err := b.idlePods(ctx, agent); err != nil {
-				return err
+		started, deleted, err := runBurst(ctx, b.cluster.API, fmt.Sprintf("burst-%d", run), agent.Name, func() error {
+			if run > 0 {
+				return nil
 			}
-		}
-		took, err = b.each(ctx, harness.PodsKind, func(ctx context.Context, i int) error {
-			return b.cluster.API.Delete(ctx, harness.PodsKind, namespace, fmt.Sprintf("burst-%d-%d", run, i), metav1.DeleteOptions{})
-		}, deleted)
+			return b.idlePods(ctx, agent)
+		})
 		if err != nil {
 			return err
 		}
-		b.table.AddTimes(fmt.Sprintf("%d pods, from delete to gone", burstPods), holt, took)
+		b.table.AddTimes(fmt.Sprintf("%d pods on one node, from create to Running", burstPods), holt, started)
+		b.table.AddTimes(fmt.Sprintf("%d pods, from delete to gone", burstPods), holt, deleted)
 	}
 	return nil
 }
 
+// runBurst starts the pods of a burst on a node, calls whileRunning, and deletes the pods.
+func runBurst(ctx context.Context, api *client.Client, prefix, node string, whileRunning func() error) (start, end time.Duration, err error) {
+	name := func(i int) string { return fmt.Sprintf("%s-%d", prefix, i) }
+	start, err = each(ctx, api, harness.PodsKind, func(ctx context.Context, i int) error {
+		return api.Create(ctx, harness.PodsKind, oneOfMany(name(i), node))
+	}, running)
+	if err != nil {
+		return 0, 0, err
+	}
+	if err := whileRunning(); err != nil {
+		return 0, 0, err
+	}
+	end, err = each(ctx, api, harness.PodsKind, func(ctx context.Context, i int) error {
+		return api.Delete(ctx, harness.PodsKind, namespace, name(i), metav1.DeleteOptions{})
+	}, deleted)
+	return start, end, err
+}
+
 // each does something for every object of the burst, and measures until a watch has shown all of them as they are to be.
-func (b *bench) each(ctx context.Context, resource schema.GroupVersionResource, do func(context.Context, int) error, is func(event) bool) (time.Duration, error) {
+func each(ctx context.Context, api *client.Client, resource schema.GroupVersionResource,
+	do func(context.Context, int) error, is func(event) bool) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	watch, err := b.cluster.API.Stream(ctx, client.Request{
-		Method: http.MethodGet, Path: client.Path(resource, namespace, "", ""),
-		Query: url.Values{"watch": {"1"}, "labelSelector": {burstLabel}}.Encode(),
-	})
+	watch, err := openWatch(ctx, api, resource, url.Values{"labelSelector": {burstLabel}})
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = watch.Close() }()
+	defer watch.close()
 	begun := time.Now()
 	seen := make(chan error, 1)
 	go func() { // ends with the watch
 		done := map[string]bool{}
-		seen <- awaitEvent(json.NewDecoder(watch), func(e event) bool {
+		seen <- watch.await(ctx, func(e event) bool {
 			if is(e) {
 				done[e.Object.Metadata.Name] = true
 			}

@@ -17,7 +17,7 @@ import (
 // patience bounds everything that is measured.
 const patience = 2 * time.Minute
 
-// holt is the table's only column.
+// holt is the first column, and in most tables the only one.
 const holt = 0
 
 // bench is one run of the command.
@@ -58,12 +58,15 @@ func run(ctx context.Context) (err error) {
 	if err := b.Parse(flag.CommandLine, os.Args[1:]); err != nil {
 		return err
 	}
-	other := map[string]func(context.Context) error{"volumes": b.volumes, "sized": b.sized}[flag.Arg(0)]
+	other := map[string]func(context.Context) error{"volumes": b.volumes, "sized": b.sized, "kubernetes": b.kubernetes}[flag.Arg(0)]
 	if flag.NArg() > 0 && (other == nil || flag.NArg() > 1 || *only != "") || *only != "" && !slices.Contains(names, *only) {
-		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | volumes | sized]", strings.Join(names, "|"))
+		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | volumes | sized | kubernetes]", strings.Join(names, "|"))
 	}
 	if b.programs, err = harness.FindPrograms(); err != nil {
 		return err
+	}
+	if turn := os.Getenv(turnVariable); turn != "" {
+		return b.takeTurn(ctx, turn)
 	}
 	defer func() { err = errors.Join(err, b.down()) }()
 	if other != nil {

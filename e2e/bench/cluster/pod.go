@@ -2,11 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"net/url"
 	"time"
 
@@ -27,7 +23,7 @@ func (b *bench) pod(ctx context.Context) error {
 		return err
 	}
 	for i := range podRuns + 2 {
-		took, err := b.runPod(ctx, whoami(fmt.Sprintf("pod-%d", i)))
+		took, err := runPod(ctx, b.cluster.API, whoami(fmt.Sprintf("pod-%d", i)))
 		if err != nil {
 			return err
 		}
@@ -40,24 +36,19 @@ func (b *bench) pod(ctx context.Context) error {
 	return err
 }
 
-func (b *bench) runPod(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
+func runPod(ctx context.Context, api *client.Client, pod *corev1.Pod) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	api := b.cluster.API
-	watch, err := api.Stream(ctx, client.Request{
-		Method: http.MethodGet, Path: client.Path(harness.PodsKind, namespace, "", ""),
-		Query: url.Values{"watch": {"1"}, "fieldSelector": {"metadata.name=" + pod.Name}}.Encode(),
-	})
+	watch, err := openWatch(ctx, api, harness.PodsKind, url.Values{"fieldSelector": {"metadata.name=" + pod.Name}})
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = watch.Close() }()
+	defer watch.close()
 	begun := time.Now()
 	if err := api.Create(ctx, harness.PodsKind, pod); err != nil {
 		return 0, err
 	}
-	events := json.NewDecoder(watch)
-	if err := awaitEvent(events, running); err != nil {
+	if err := watch.await(ctx, running); err != nil {
 		return 0, err
 	}
 	took := time.Since(begun)
@@ -65,36 +56,7 @@ func (b *bench) runPod(ctx context.Context, pod *corev1.Pod) (time.Duration, err
 	if err := api.Delete(ctx, harness.PodsKind, namespace, pod.Name, metav1.DeleteOptions{GracePeriodSeconds: &now}); err != nil {
 		return 0, err
 	}
-	return took, awaitEvent(events, deleted)
-}
-
-// event is what is read of a watch event of a pod or a claim.
-type event struct {
-	Type   string
-	Object struct {
-		Metadata struct{ Name string }
-		Status   struct{ Phase string }
-	}
-}
-
-func running(e event) bool { return e.Object.Status.Phase == string(corev1.PodRunning) }
-func bound(e event) bool   { return e.Object.Status.Phase == string(corev1.ClaimBound) }
-func deleted(e event) bool { return e.Type == "DELETED" }
-
-// awaitEvent reads a watch until an event is the one.
-func awaitEvent(events *json.Decoder, is func(event) bool) error {
-	for {
-		var e event
-		if err := events.Decode(&e); err != nil {
-			if errors.Is(err, io.EOF) {
-				err = errors.New("the watch ended")
-			}
-			return err
-		}
-		if is(e) {
-			return nil
-		}
-	}
+	return took, watch.await(ctx, deleted)
 }
 
 func whoami(name string) *corev1.Pod {

@@ -76,7 +76,7 @@ func (b *bench) podsWithVolumes(ctx context.Context) error {
 				Ephemeral: &corev1.EphemeralVolumeSource{VolumeClaimTemplate: &corev1.PersistentVolumeClaimTemplate{Spec: claim("").Spec}},
 			})},
 		} {
-			took, err := b.runPod(ctx, one.pod)
+			took, err := runPod(ctx, b.cluster.API, one.pod)
 			if err := errors.Join(err, b.awaitNone(ctx, attachments)); err != nil {
 				return fmt.Errorf("%s: %w", one.row, err)
 			}
@@ -111,7 +111,7 @@ func (b *bench) manyClaims(ctx context.Context, round int) error {
 		}, running},
 		{"%d pods with claims, from delete to gone", harness.PodsKind, remove(harness.PodsKind), deleted},
 	} {
-		took, err := b.each(ctx, step.resource, step.do, step.is)
+		took, err := each(ctx, b.cluster.API, step.resource, step.do, step.is)
 		if err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (b *bench) manyClaims(ctx context.Context, round int) error {
 	if err := b.awaitNone(ctx, attachments); err != nil {
 		return err
 	}
-	if _, err := b.each(ctx, harness.Claims, remove(harness.Claims), deleted); err != nil {
+	if _, err := each(ctx, b.cluster.API, harness.Claims, remove(harness.Claims), deleted); err != nil {
 		return err
 	}
 	return b.awaitNone(ctx, harness.Volumes)

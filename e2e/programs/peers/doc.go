@@ -3,6 +3,7 @@
 //	apiserver           kube-apiserver v1.37.2
 //	scheduler           kube-scheduler v1.37.2
 //	controllermanager   kube-controller-manager v1.37.2
+//	kubelet             the kubelet v1.37.2, which `make peers-node` builds
 //	etcd                etcd v3.7
 //
 // They are a Go module of their own, so that none of their dependencies can reach the holt binary or move the versions in
