@@ -49,8 +49,8 @@ bench: bench-programs ## measure all tables, or those of TABLES='cluster dns'; h
 	done; \
 	[ -z "$$failed" ] || { echo "make: some benchmarks failed; repeat them with: make bench TABLES='$${failed# }'" >&2; exit 1; }
 
-bench-scale: ## measure one server with 3,000 simulated agents and 90,000 pods; 10 minutes a round
-	$(MAKE) bench TABLES=peers-scale
+bench-scale: ## measure one server with 3,000 simulated agents and 90,000 pods; 20 minutes
+	$(MAKE) bench TABLES=peers-scale BENCH='-rounds 1 $(BENCH)'
 
 # Measures nothing: the results are in bin/figures.
 figures: ## write the results of benchmarks and conformance into the pages

@@ -115,6 +115,9 @@ func (o options) allRounds(ctx context.Context, table *figures.Table, dir string
 			}
 		}
 	}
+	for _, row := range table.Rows {
+		row.Reading = o.plans[0].readings
+	}
 	return nil
 }
 

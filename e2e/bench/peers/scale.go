@@ -95,8 +95,8 @@ func (v *visit) scale(ctx context.Context) (err error) {
 	if err := errors.Join(v.populate(ctx, int64(nodes)), v.runApp(ctx, rolling)); err != nil {
 		return err
 	}
-	v.table.AddReading("nodes", v.side, figures.Count, float64(nodes))
-	v.table.AddReading("pods", v.side, figures.Count, float64(v.hollow.Running()))
+	v.table.Add("nodes", v.side, figures.Count, float64(nodes))
+	v.table.Add("pods", v.side, figures.Count, float64(v.hollow.Running()))
 	agents := &hollow.Agents{API: v.cluster.APIs()[0], TLS: v.cluster.TLS(), Holt: v.side == ours, Admin: v.load.Clients[0]}
 	defer func() { err = errors.Join(err, agents.Wait()) }()
 	ctx, disconnect := context.WithCancel(ctx)
