@@ -42,12 +42,20 @@ func hasLeader(l Leadership) bool {
 	return self || name != ""
 }
 
-// watching is like streaming, for a watch or a feed. It may replace r.http.
-func (s *Server) watching(w http.ResponseWriter, r *request, serve func()) {
+var errCutOff = &apierrors.StatusError{ErrStatus: unavailable("this server has no leader: use another server")}
+
+// watching is like streaming, for a watch or a feed, and returns before it begins. A server holds tens of thousands, and
+// without the callers' frames each needs half the stack.
+func (s *Server) watching(w *responseWriter, r *request, serve func()) {
+	w.watch = func() { s.watchWhileConnected(w, r, serve) }
+}
+
+// watchWhileConnected may replace r.http.
+func (s *Server) watchWhileConnected(w http.ResponseWriter, r *request, serve func()) {
 	connected := s.cfg.CutOff.connected.Load()
 	if _, agent := r.user.NodeName(); agent && connected != nil {
 		if (*connected).Err() != nil {
-			s.out.fail(w, r.http, &apierrors.StatusError{ErrStatus: unavailable("this server has no leader: use another server")})
+			s.out.fail(w, r.http, errCutOff)
 			return
 		}
 		ctx, cancel := context.WithCancel(r.http.Context())

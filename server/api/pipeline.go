@@ -24,16 +24,22 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer x.end(s.cfg.Meter)
 	defer s.recovered(x, r)
 	if open := s.open.handler(r.URL.Path); open != nil && !s.cfg.needsCredentials(r.URL.Path) {
-		info := RequestInfo{Path: r.URL.Path, Verb: strings.ToLower(r.Method)}
-		x.is(s.cfg.Meter.Series(traffic(r, info, nil)))
-		s.audited(x, r, info.attributes(auth.User{Name: auth.Anonymous}), false)
-		if s.validTimeout(x, r, r.URL.Query()) {
-			open(x, r)
-		}
-		return
-	}
-	if !s.holdsBack(x, r) {
+		s.unguarded(x, r, open)
+	} else if !s.holdsBack(x, r) {
 		s.guarded(x, r)
+	}
+	if x.watch != nil {
+		x.watch()
+	}
+}
+
+// unguarded serves a path that needs no credentials.
+func (s *Server) unguarded(x *responseWriter, r *http.Request, open http.HandlerFunc) {
+	info := RequestInfo{Path: r.URL.Path, Verb: strings.ToLower(r.Method)}
+	x.is(s.cfg.Meter.Series(traffic(r, info, nil)))
+	s.audited(x, r, info.attributes(auth.User{Name: auth.Anonymous}), false)
+	if s.validTimeout(x, r, r.URL.Query()) {
+		open(x, r)
 	}
 }
 

@@ -42,6 +42,8 @@ type responseWriter struct {
 	// seat is the request's place in its gate, while seated is true.
 	seat   fairness.Seat
 	seated atomic.Bool
+	// watch, unless nil, serves the request once the functions that have checked and routed it have returned.
+	watch func()
 }
 
 // begin numbers a request and starts its clock.

@@ -110,7 +110,7 @@ func (ws *watches) listView(w http.ResponseWriter, r *request, v *view) {
 func (ws *watches) watchView(w http.ResponseWriter, r *request, v *view) {
 	ctx, cancel := context.WithTimeout(r.http.Context(), watchTimeout(nil))
 	defer cancel()
-	watcher, err := ws.start(ctx, r, storage.ListOptions{ResourceVersion: r.query.Get("resourceVersion"), AllowWatchBookmarks: true})
+	watcher, err := ws.start(ctx, r, &storage.ListOptions{ResourceVersion: r.query.Get("resourceVersion"), AllowWatchBookmarks: true})
 	if err != nil {
 		ws.out.fail(w, r.http, err)
 		return

@@ -29,13 +29,7 @@ type watches struct {
 
 // serve streams changes until the client leaves, time is up, or the watch fell too far behind.
 func (ws *watches) serve(w http.ResponseWriter, r *request) {
-	o, err := listOptions(r.query)
-	if err != nil {
-		ws.out.fail(w, r.http, err)
-		return
-	}
-	selectName(&o, r.info.Name)
-	a, err := negotiate(r.http.Header.Get("Accept"), false, true)
+	o, frames, err := ws.parse(r)
 	if err != nil {
 		ws.out.fail(w, r.http, err)
 		return
@@ -47,7 +41,6 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 		ws.out.fail(w, r.http, err)
 		return
 	}
-	frames := &frameWriter{out: ws.out, r: r, a: a}
 	if !websocket.IsWebSocketUpgrade(r.http) {
 		frames.respond(w)
 	} else if frames.socket = acceptWebSocket(w, r.http, websocket.Subprotocols(r.http), cancel); frames.socket == nil {
@@ -62,6 +55,17 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 	}
 }
 
+// parse reads what a watch selects, and how its client wants the events.
+func (ws *watches) parse(r *request) (*storage.ListOptions, *frameWriter, error) {
+	o, err := listOptions(r.query)
+	if err != nil {
+		return nil, nil, err
+	}
+	selectName(&o, r.info.Name)
+	a, err := negotiate(r.http.Header.Get("Accept"), false, true)
+	return &o, &frameWriter{out: ws.out, r: r, a: a}, err
+}
+
 func watchTimeout(seconds *int64) time.Duration {
 	if seconds == nil || *seconds <= 0 {
 		return minWatch + rand.N(minWatch)
@@ -69,10 +73,10 @@ func watchTimeout(seconds *int64) time.Duration {
 	return min(time.Duration(min(*seconds, int64(maxWatchParam/time.Second)))*time.Second, maxWatchParam)
 }
 
-func (ws *watches) start(ctx context.Context, r *request, o storage.ListOptions) (*storage.Watcher, error) {
+func (ws *watches) start(ctx context.Context, r *request, o *storage.ListOptions) (*storage.Watcher, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(ws.timeout))
 	defer cancel()
-	return ws.store.Watch(ctx, r.scope(), o)
+	return ws.store.Watch(ctx, r.scope(), *o)
 }
 
 // inStream reports whether clients expect the error as an event of the watch, rather than as an HTTP status.
