@@ -32,6 +32,8 @@ type Usage struct {
 	Held uint64
 }
 
+func (u Usage) unused() uint64 { return u.Held - min(u.Held, u.Live) }
+
 // Trimmer gives memory back when nothing happens, and keeps a large heap from holding as much again.
 type Trimmer struct {
 	Read   func() Usage
@@ -86,6 +88,7 @@ func (t Trimmer) Run(ctx context.Context) {
 	defer tick.Stop()
 	before := t.Read().Allocated
 	percent := 100
+	var gaps uint64 // between live objects; the last Return could not give them back
 	for calm, loaded := 0, 0; ; {
 		select {
 		case <-tick.C:
@@ -106,7 +109,8 @@ func (t Trimmer) Run(ctx context.Context) {
 			t.Spare(percent)
 		}
 		calm++
-		spare := now.Held - min(now.Held, now.Live)
+		gaps = min(gaps, now.unused())
+		spare := now.unused() - gaps
 		if loaded > 0 && t.Lingers || now.Allocated-before > max(quiet, spare/lasting) {
 			calm = 0
 		}
@@ -114,7 +118,8 @@ func (t Trimmer) Run(ctx context.Context) {
 		if calm >= 2 && (t.Starting || spare > max(worth, now.Live/4)) {
 			t.Return()
 			calm, loaded, t.Starting = 0, 0, false
-			before = t.Read().Allocated
+			now = t.Read()
+			before, gaps = now.Allocated, now.unused()
 		}
 	}
 }

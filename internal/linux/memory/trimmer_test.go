@@ -32,7 +32,7 @@ func TestMemoryIsReturnedWhenQuiet(t *testing.T) {
 				trimmer := memory.Trimmer{
 					Starting: name == "starting",
 					Read:     func() memory.Usage { u.Allocated += c.perSecond; return u },
-					Return:   func() { returned++; u.Held = u.Live },
+					Return:   func() { returned++; u.Held = u.Live + u.Live/3 }, // gaps between objects remain
 					Spare:    func(p int) { percent = p },
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
