@@ -46,6 +46,7 @@ jobs:
       matrix:
         include:
           - target: e2e-long
+          - target: gossip-scale
           - target: fuzz
           - target: chaos
           - target: torture
