@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -57,7 +58,7 @@ const (
 )
 
 var (
-	encMode = mustMode(cbor.CoreDetEncOptions().EncMode())
+	encMode = mustMode(cbor.CoreDetEncOptions().UserBufferEncMode())
 	decMode = mustMode(cbor.DecOptions{
 		MaxArrayElements: 1 << 20, DupMapKey: cbor.DupMapKeyEnforcedAPF, ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
 	}.DecMode())
@@ -72,11 +73,16 @@ func mustMode[M any](m M, err error) M {
 
 // Encode returns the command's bytes for the log.
 func (c Command) Encode() ([]byte, error) {
-	data, err := encMode.Marshal(c)
-	if err != nil {
+	const opOverhead = 160 // more than most ops have beside their object
+	size := len(c.Ops) * opOverhead
+	for _, op := range c.Ops {
+		size += len(op.Raw)
+	}
+	out := bytes.NewBuffer(append(make([]byte, 0, size), commandVersion))
+	if err := encMode.MarshalToBuffer(c, out); err != nil {
 		return nil, fmt.Errorf("encode command: %w", err)
 	}
-	return append([]byte{commandVersion}, data...), nil
+	return out.Bytes(), nil
 }
 
 // DecodeCommand is the inverse of Encode, and also reads the commands of older versions. It refuses unknown versions, unknown

@@ -242,8 +242,11 @@ func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *reque
 		return true, nil
 	}
 	answered := make(chan struct{})
-	go f.giveUp(cancel, answered, address)
-	stopWatching := sync.OnceFunc(func() { close(answered) })
+	watching := time.AfterFunc(leaderPoll, func() { f.giveUp(cancel, answered, address) }) // most answers come before
+	stopWatching := sync.OnceFunc(func() {
+		watching.Stop()
+		close(answered)
+	})
 	defer stopWatching()
 	res, err := f.transport.RoundTrip(out)
 	switch {
@@ -281,13 +284,13 @@ func (f *forwarder) giveUp(cancel context.CancelFunc, answered <-chan struct{}, 
 	t := time.NewTicker(leaderPoll)
 	defer t.Stop()
 	for {
+		if _, now, self := f.leadership.Leader(); self || now != address {
+			cancel()
+			return
+		}
 		select {
 		case <-t.C:
 		case <-answered:
-			return
-		}
-		if _, now, self := f.leadership.Leader(); self || now != address {
-			cancel()
 			return
 		}
 	}

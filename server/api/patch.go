@@ -80,7 +80,7 @@ func (r *request) patcher() (patcher, error) {
 		return jsonPatcher(r.body)
 	case types.MergePatchType:
 		return func(original []byte, _ runtime.Object) ([]byte, error) {
-			return refusedPatch(jsonpatch.MergePatch(original, r.body))
+			return refusedPatch(mergePatch(original, r.body))
 		}, isObject(r.body)
 	case types.StrategicMergePatchType:
 		return func(original []byte, sample runtime.Object) ([]byte, error) {

@@ -68,7 +68,7 @@ func ForProxy() Trimmer {
 // ForServer makes the Trimmer of a server. A burst of writes may use a small part of the machine to save collections.
 func ForServer() Trimmer {
 	t := New()
-	t.Headroom = uint64(min(Limit(os.DirFS("/"))/32, 128<<20))
+	t.Headroom = uint64(min(Limit(os.DirFS("/"))/32, 64<<20))
 	return t
 }
 
