@@ -214,7 +214,9 @@ func quorum(voters int) int { return voters/2 + 1 }
 
 // change has raft change the configuration. The caller holds m.changing.
 func (m *membership) change(ctx context.Context, start func() raft.Future) error {
+	resume := m.trans.commits.postpone() // a follower may accept the entry before it is committed
 	err := m.life.await(ctx, start)
+	resume()
 	defer m.changed.raise()
 	switch {
 	case err == nil:
