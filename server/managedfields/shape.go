@@ -48,12 +48,14 @@ type layout struct {
 var layouts sync.Map // *layout by reflect.Type
 
 func layoutOf(t reflect.Type) *layout {
-	marshals := reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
-	if k := t.Kind(); !marshals && (k == reflect.Pointer || k == reflect.Slice || k == reflect.Map) {
-		return layoutOf(t.Elem())
-	}
 	if l, ok := layouts.Load(t); ok {
 		return l.(*layout)
+	}
+	marshals := reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
+	if k := t.Kind(); !marshals && (k == reflect.Pointer || k == reflect.Slice || k == reflect.Map) {
+		l := layoutOf(t.Elem())
+		layouts.Store(t, l)
+		return l
 	}
 	l := &layout{typ: t, marshals: marshals, fields: sync.OnceValue(func() []field { return fieldsOf(t) })} // types may be recursive
 	switch reflect.Zero(t).Interface().(type) {
