@@ -23,9 +23,10 @@ const (
 	mostPlanning = 100 * time.Millisecond
 	// leastRest is the shortest Rest that is worth a timer.
 	leastRest = time.Millisecond
-	// idlePause, for each watched resource, follows changes that concerned no key. A loop that watches everything would
-	// otherwise wake for each write.
-	idlePause = 50 * time.Microsecond
+	// A loop that watches manyResources pauses for idlePause after changes that concerned no key. It would otherwise wake
+	// for each write, and each wake costs as much as a write.
+	manyResources = 20
+	idlePause     = 20 * time.Millisecond
 )
 
 // share is what a namespace has used of a step.
@@ -51,8 +52,8 @@ func Run(ctx context.Context, c Controller, store *fsm.Store, w Writer, log *slo
 	for ctx.Err() == nil {
 		l.settleAll(ctx, l.background.collect(l.dirty), time.Now())
 		l.take()
-		if pause := time.Duration(len(l.Watches)) * idlePause; len(l.dirty) == 0 && pause >= leastRest {
-			sleep.For(ctx, pause)
+		if len(l.dirty) == 0 && len(l.Watches) >= manyResources {
+			sleep.For(ctx, idlePause)
 		}
 		l.step(ctx)
 		l.wait(ctx)
