@@ -55,7 +55,9 @@ func (b *bench) kubernetes(ctx context.Context) error {
 }
 
 // peers is the folder of Kubernetes' programs.
-func (b *bench) peers() string { return filepath.Join(filepath.Dir(b.programs.Examples), "bin", "peers") }
+func (b *bench) peers() string {
+	return filepath.Join(filepath.Dir(b.programs.Examples), "bin", "peers")
+}
 
 func (b *bench) runTurn(ctx context.Context, t turn) (err error) {
 	t.Machine.Cgroup = fmt.Sprintf("/holt-bench-%d", os.Getpid())
