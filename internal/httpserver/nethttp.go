@@ -13,7 +13,7 @@ import (
 )
 
 // ConfigureServer has a server of net/http speak HTTP/2 through this package, with the limits of net/http and the server's
-// IdleTimeout, which must be set. Cancelling ctx cancels all requests. The server's Shutdown closes idle connections.
+// Handler and IdleTimeout, which must be set. Cancelling ctx cancels all requests. The server's Shutdown closes idle connections.
 //
 // Handlers see two differences: an answer gets no Content-Length by itself, and a request's trailers are dropped.
 func ConfigureServer(ctx context.Context, server *http.Server, log *slog.Logger) {
@@ -23,7 +23,7 @@ func ConfigureServer(ctx context.Context, server *http.Server, log *slog.Logger)
 	context.AfterFunc(ctx, s.CloseIdle)
 	ctx = context.WithValue(ctx, http.ServerContextKey, server) // ReverseProxy aborts a broken answer only if it finds this
 	server.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){
-		http2.NextProtoTLS: func(_ *http.Server, conn *tls.Conn, handler http.Handler) {
+		http2.NextProtoTLS: func(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 			ctx, cancel := context.WithCancel(context.WithValue(ctx, http.LocalAddrContextKey, conn.LocalAddr()))
 			defer cancel()
 			state, remote := conn.ConnectionState(), conn.RemoteAddr().String()
@@ -32,7 +32,7 @@ func ConfigureServer(ctx context.Context, server *http.Server, log *slog.Logger)
 				r = r.WithContext(ctx)
 				r.TLS, r.RemoteAddr, r.Body = &state, remote, requestBody{response.stream}
 				defer response.SetWriteDeadline(time.Time{})
-				handler.ServeHTTP(response, r)
+				server.Handler.ServeHTTP(response, r) // net/http's wrappers would only add to the stack of each watch
 				response.end()
 			})
 		},

@@ -13,6 +13,9 @@ import (
 	"github.com/holt-project/holt/e2e/bench/peers/work"
 )
 
+// sitesPath is a feed that the server ends every few minutes.
+const sitesPath = "/holt/v1/sites?"
+
 // watchesOf returns the paths and queries that a node watches, without the revision.
 func watchesOf(node string, holt bool) []string {
 	all := []string{
@@ -31,7 +34,7 @@ func watchesOf(node string, holt bool) []string {
 		"/api/v1/persistentvolumes?fieldSelector=spec.local.node%3D"+node,
 		"/apis/volumes.holt.dev/v1/volumecopies?fieldSelector=spec.copies.node%3D"+node,
 		"/api/v1/configmaps?fieldSelector=metadata.namespace%3Dkube-system,metadata.name%3Dholt-dns",
-		"/holt/v1/sites?",
+		sitesPath,
 	)
 }
 
@@ -67,7 +70,7 @@ func (a *Agents) Connect(ctx context.Context, count int) error {
 	return err
 }
 
-// Resumed counts the watches that the server has ended.
+// Resumed counts the watches that the server has ended early.
 func (a *Agents) Resumed() int64 { return a.resumed.Load() }
 
 // Wait returns when all agents have ended, with the error of the first that lost its connection.

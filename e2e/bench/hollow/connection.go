@@ -138,7 +138,9 @@ func (c *connection) read(ctx context.Context) (http2.Frame, error) {
 		return frame, err
 	}
 	delete(c.streams, id)
-	c.resumed.Add(1)
+	if s.path != sitesPath {
+		c.resumed.Add(1)
+	}
 	revision, err := c.revision(ctx)
 	if err != nil {
 		return nil, err
