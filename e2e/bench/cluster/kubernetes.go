@@ -180,7 +180,7 @@ func (b *bench) rollout(ctx context.Context, t turn, api *client.Client) error {
 	container := &d.Spec.Template.Spec.Containers[0]
 	container.Args = []string{"-drain", "0s"}
 	if err := errors.Join(api.Create(ctx, harness.Deployments, d.DeepCopy()), awaitReplicas(ctx, api, container.Image)); err != nil {
-		return err
+		return fmt.Errorf("start the Deployment: %w", err)
 	}
 	container.Image = "holt.local/whoami:2"
 	begun := time.Now()
@@ -188,7 +188,7 @@ func (b *bench) rollout(ctx context.Context, t turn, api *client.Client) error {
 		return err
 	}
 	if err := awaitReplicas(ctx, api, container.Image); err != nil {
-		return err
+		return fmt.Errorf("rollout: %w", err)
 	}
 	t.Table.AddTimes(fmt.Sprintf("rollout of %d pods", rolloutPods), t.Column, time.Since(begun))
 	return nil

@@ -49,7 +49,7 @@ func runPod(ctx context.Context, api *client.Client, pod *corev1.Pod) (time.Dura
 		return 0, err
 	}
 	if err := watch.await(ctx, running); err != nil {
-		return 0, err
+		return 0, fmt.Errorf("pod %s does not run: %w", pod.Name, err)
 	}
 	took := time.Since(begun)
 	now := int64(0)

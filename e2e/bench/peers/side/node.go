@@ -28,6 +28,13 @@ type Node struct {
 	Images string
 }
 
+// agentConfig takes the parent cgroup and the folder of images. Like kubeletConfig, it lets pods run on a disk that is nearly full.
+const agentConfig = `cgroup-root: %s/pods
+import-dir: %q
+eviction-hard: [memory.available<100Mi, nodefs.available<100Mi, imagefs.available<100Mi]
+image-gc-high-threshold: 100
+`
+
 // holtNode is holt server --agent.
 type holtNode struct {
 	binary, dir string
@@ -37,7 +44,7 @@ type holtNode struct {
 // StartHolt starts Holt on the node, and returns when its API is ready. The caller stops the cluster, also after an error.
 func (n Node) StartHolt(ctx context.Context, binary, dir string) (*Cluster, error) {
 	c := newCluster(dir, holtNode{binary, dir, n})
-	config := fmt.Sprintf("cgroup-root: %s/pods\nimport-dir: %q\n", n.Cgroup, n.Images)
+	config := fmt.Sprintf(agentConfig, n.Cgroup, n.Images)
 	if err := writeFiles(dir, map[string]string{"agent.yaml": config}); err != nil {
 		return c, err
 	}
@@ -88,6 +95,8 @@ containerRuntimeEndpoint: unix://` + containerdSocket + `
 cgroupRoot: %s
 failCgroupV1: false
 failSwapOn: false
+evictionHard: {memory.available: 100Mi, nodefs.available: 100Mi, imagefs.available: 100Mi}
+imageGCHighThresholdPercent: 100
 makeIPTablesUtilChains: false
 clusterDNS: [10.96.0.10]
 clusterDomain: cluster.local
