@@ -13,13 +13,12 @@ import (
 // Attach gives the pod in the namespace at netnsPath its link, addresses and routes, and returns the addresses.
 // Repeated, it repairs what is missing and returns the same addresses, also after a restart of the agent. After
 // an error the addresses stay taken until Detach. ErrNoAddress says that the subnet is full.
+// Calls for different pods run side by side. All calls must have returned before Close.
 func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.Addrs, error) {
 	if uid == "" {
 		return nil, errors.New("network: attach: the pod has no UID")
 	}
 	defer n.cfg.AddressesChanged()
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -31,7 +30,21 @@ func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.
 	if pod.Equal(n.node.ns) {
 		return nil, fmt.Errorf("network: %s is the node's own namespace: a pod in the host's network has no link", netnsPath)
 	}
-	var addrs dualstack.Addrs
+	addrs, err := n.beginAttach(uid)
+	if err != nil {
+		return nil, err
+	}
+	defer n.endAttach(uid)
+	if err := n.links.attach(ctx, LinkName(uid), pod, addrs, n.linkMTU); err != nil {
+		return nil, fmt.Errorf("network: attach pod %s: %w", uid, err)
+	}
+	return addrs, nil
+}
+
+// beginAttach takes the pod's addresses. Until endAttach, a repair leaves the pod's link alone.
+func (n *Network) beginAttach(uid string) (addrs dualstack.Addrs, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	for _, l := range n.leases {
 		addr, err := l.take(uid)
 		if err != nil {
@@ -39,10 +52,20 @@ func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.
 		}
 		addrs = append(addrs, addr)
 	}
-	if err := n.links.attach(ctx, LinkName(uid), pod, addrs); err != nil {
-		return nil, fmt.Errorf("network: attach pod %s: %w", uid, err)
-	}
+	n.links.attaching[uid] = true
 	return addrs, nil
+}
+
+func (n *Network) endAttach(uid string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.links.attaching, uid)
+}
+
+func (n *Network) linkMTU() (int, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.links.mtu()
 }
 
 // Detach removes the pod's link and gives its addresses back. Detaching a pod without a link is not an error.

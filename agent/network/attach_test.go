@@ -1,15 +1,19 @@
 package network_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 func TestConcurrentDetachesLeaveOtherPodsAlone(t *testing.T) {
@@ -42,4 +46,34 @@ func TestConcurrentDetachesLeaveOtherPodsAlone(t *testing.T) {
 	}
 	serveAddress(t, stays, ":8080")
 	wantAnswer(t, n.NS, addr.String()+":8080", "192.0.2.1")
+}
+
+// stalled is a context that stops Attach at its first wait for the kernel, when the link is there but has no route.
+type stalled struct {
+	context.Context
+	stall func()
+}
+
+func (c stalled) Deadline() (time.Time, bool) {
+	c.stall()
+	return c.Context.Deadline()
+}
+
+func TestASlowAttachHoldsUpNothing(t *testing.T) {
+	n, ns := oneNode(t), nstest.New(t)
+	n.setup(t)
+	meanwhile := sync.OnceFunc(func() {
+		n.pod(t, "quick")
+		n.run(t)
+		passRun(t, n)
+	})
+	addrs, err := n.net.Attach(stalled{t.Context(), meanwhile}, "slow", ns.Path())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n.log.count("routes to pods") > 0 {
+		t.Error("a repair took the unfinished link for another program's change")
+	}
+	serveAddress(t, ns, ":8080")
+	wantAnswer(t, n.NS, addrs[0].String()+":8080", "192.0.2.1")
 }

@@ -42,15 +42,17 @@ type links struct {
 	node       *node
 	overlay    *overlay
 	encryption *encryption
+	attaching  map[string]bool // by UID
 }
 
-func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addrs []netip.Addr) error {
+// attach needs no lock, because it waits for the kernel. mtu is called for a new link.
+func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addrs []netip.Addr, mtu func() (int, error)) error {
 	pod, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	if err != nil {
 		return fmt.Errorf("open netlink in the pod: %w", err)
 	}
 	defer pod.Close()
-	link, err := l.ensure(name, ns, pod)
+	link, err := l.ensure(name, ns, pod, mtu)
 	if err != nil {
 		return err
 	}
@@ -106,7 +108,7 @@ func poll(ctx context.Context, what string, done func() (bool, error)) error {
 }
 
 // ensure returns the node's end of the pair whose other end is the pod's eth0.
-func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle) (netlink.Link, error) {
+func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle, newMTU func() (int, error)) (netlink.Link, error) {
 	old, err := l.node.nl.LinkByName(name)
 	if err == nil {
 		if paired(old, pod) {
@@ -118,7 +120,7 @@ func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle) (net
 	if err := ignore(err); err != nil {
 		return nil, fmt.Errorf("look for %s: %w", name, err)
 	}
-	mtu, err := l.mtu()
+	mtu, err := newMTU()
 	if err != nil {
 		return nil, err
 	}

@@ -94,7 +94,7 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 	tables := &tables{node: node, wake: wakeups.forTables}
 	n := &Network{
 		cfg: cfg, log: log, node: node, overlay: overlay, wakeups: wakeups, tables: tables, filter: newFilter(cfg, tables),
-		links: &links{node: node, overlay: overlay, encryption: encryption},
+		links: &links{node: node, overlay: overlay, encryption: encryption, attaching: map[string]bool{}},
 		peering: &peering{cfg: cfg, node: node, overlay: overlay, encryption: encryption, probers: map[int]*prober{},
 			routed: map[netip.Addr]bool{}},
 	}

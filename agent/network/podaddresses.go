@@ -80,7 +80,8 @@ func (l *links) restore(rs routes, families []*leases) (changed bool, err error)
 			return changed, listErr
 		}
 		for uid, addr := range family.state.Pods {
-			if r := rs.have[routeKey{unix.RT_TABLE_MAIN, single(addr)}]; r.Src != nil && slices.Contains(addressed, r.LinkIndex) {
+			r := rs.have[routeKey{unix.RT_TABLE_MAIN, single(addr)}]
+			if l.attaching[uid] || r.Src != nil && slices.Contains(addressed, r.LinkIndex) {
 				continue
 			}
 			link, linkErr := l.node.nl.LinkByName(LinkName(uid))
