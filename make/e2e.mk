@@ -18,8 +18,7 @@ e2e-long: build images kubectl test-packages ## the long forms of the tests of s
 	HOLT_STARVED_FOR=10m HOLT_POWER_CUTS=50 HOLT_PARTITIONS=20 HOLT_BACKUP_MB=200 HOLT_FULL_LIMITS=. \
 		$(E2E) -parallel 1 -v -run '^Test(StarvedServers|PowerCut|OneWriter|LargeBackup|ANamespaceHarmsOnlyItself)$$' ./e2e
 
-AGENTS ?= 100
-
+e2e-agents: AGENTS = 100
 e2e-agents: build images kubectl test-packages ## AGENTS=100 real agents: pods talk, a killed host is noticed, no other is lost in FOR=10m
 	HOLT_AGENTS=$(AGENTS) HOLT_AGENTS_FOR=$(FOR) $(E2E) -v -run '^TestManyAgents$$' ./e2e
 
