@@ -75,10 +75,14 @@ func (a *Agents) dial(ctx context.Context, node, revision string) (*connection, 
 func (a *Agents) host() string { return strings.TrimPrefix(a.API, "https://") }
 
 func (c *connection) watch(path, revision string) error {
+	user := "system:node:" + c.node
+	if !c.Holt && strings.HasPrefix(path, slicesPath) { // a kubelet may not read them
+		user = "system:kube-proxy"
+	}
 	c.block.Reset()
 	for _, field := range [][2]string{{":method", "GET"}, {":scheme", "https"}, {":authority", c.host()},
 		{":path", path + "&watch=1&allowWatchBookmarks=true&resourceVersion=" + revision},
-		{"impersonate-user", "system:node:" + c.node}, {"impersonate-group", "system:nodes"}} {
+		{"impersonate-user", user}, {"impersonate-group", "system:nodes"}} {
 		_ = c.headers.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]}) // into a buffer
 	}
 	id := c.next
