@@ -37,7 +37,7 @@ bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(i
 
 # dd drops the programs from the page cache. How a file got there decides how much of it counts as resident memory.
 bench: export HOLT_SUITE = $(SUITE)
-bench: bench-programs ## measure all tables, or those of TABLES='cluster dns'; half an hour on a quiet machine
+bench: bench-programs ## measure all tables but that of bench-scale, or those of TABLES='cluster dns'
 	@trap 'exit 130' INT; shopt -s nullglob; failed=; \
 	for table in $(TABLES); do \
 		sync; \
@@ -49,7 +49,7 @@ bench: bench-programs ## measure all tables, or those of TABLES='cluster dns'; h
 	done; \
 	[ -z "$$failed" ] || { echo "make: some benchmarks failed; repeat them with: make bench TABLES='$${failed# }'" >&2; exit 1; }
 
-bench-scale: ## measure one server with 3,000 simulated agents and 90,000 pods; 20 minutes
+bench-scale: ## measure one server with 3,000 simulated agents and 90,000 pods; 11 minutes
 	$(MAKE) bench TABLES=peers-scale BENCH='-rounds 1 $(BENCH)'
 
 # Measures nothing: the results are in bin/figures.

@@ -145,8 +145,7 @@ func (s *stream) writeFields(status int, h http.Header, last bool) {
 		if !common {
 			lower = strings.ToLower(name)
 		}
-		unique := lower == "audit-id" // would only push other fields out of the table
-		c.encoder.WriteField(hpack.HeaderField{Name: lower, Value: value, Sensitive: unique || lower == "set-cookie"})
+		c.encoder.WriteField(hpack.HeaderField{Name: lower, Value: value, Sensitive: lower == "set-cookie"})
 	})
 	c.credit.earn(creditPerFrame)
 	if c.block.Len() == 0 {

@@ -112,7 +112,7 @@ func (ws *watches) stream(ctx context.Context, watcher *storage.Watcher, frames 
 		if err != nil {
 			return err
 		}
-		if err := ws.turns.take(ctx, frames.r.info.Resource, func() error { return send(events...) }); err != nil {
+		if err := ws.turns.take(ctx, frames.r.user, frames.r.info.Resource, func() error { return send(events...) }); err != nil {
 			return err
 		}
 		sleep.For(ctx, breath)
