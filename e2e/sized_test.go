@@ -63,10 +63,10 @@ func newSizedRoom(t *testing.T) *sizedRoom {
 	return room
 }
 
-// create creates a claim and a pod of one name. Without arguments, the pod sleeps.
-func (r *sizedRoom) create(t *testing.T, name, class, size string, args ...string) {
+// create creates a claim and a pod of one name. The pod sleeps.
+func (r *sizedRoom) create(t *testing.T, name, class, size string) {
 	t.Helper()
-	pod := harness.PodWithClaim(name, corev1.Container{Image: "holt.local/toolbox:1", Args: args})
+	pod := harness.PodWithClaim(name, corev1.Container{Image: "holt.local/toolbox:1"})
 	testkit.Must(t, r.API.Create(within(t, bound), harness.Claims, harness.Claim(name, class, size)))
 	testkit.Must(t, r.API.Create(within(t, bound), harness.PodsKind, pod))
 }
@@ -82,8 +82,13 @@ func (r *sizedRoom) folder(t *testing.T, claim string) (folder string) {
 }
 
 func (r *sizedRoom) fullVolume(t *testing.T) {
-	r.create(t, "greedy", "sized", "32Mi", "fill", "/data/file", "64")
-	awaitOutput(t, r.Cluster, "no space left on device", "logs", "greedy")
+	r.create(t, "greedy", "sized", "32Mi")
+	awaitPod(t, r.Cluster, "greedy")
+	// As the pod's own command, fill would be restarted, and empty its file while the test looks at the volume.
+	out, err := r.Kubectl(within(t, bound), "exec", "greedy", "--", "toolbox", "fill", "/data/file", "64")
+	if !strings.Contains(fmt.Sprint(out, err), "no space left on device") {
+		t.Fatalf("a write of 64 MiB printed %q (%v), want no space left on device", out, err)
+	}
 	kubectl(t, r.Cluster, "exec", "steady", "--", "toolbox", "write", "/data/beside", "a full volume")
 
 	size, free := diskSpace(t, r.folder(t, "greedy"))
