@@ -3,10 +3,11 @@ package confine
 import (
 	"fmt"
 	"runtime"
-	"unsafe"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/seccomp"
 )
 
 // allowed are the calls that may have any arguments. The frequent calls come first.
@@ -54,36 +55,31 @@ func rules() []rule {
 	return all
 }
 
-// The offsets in the kernel's struct seccomp_data. Both architectures are little-endian.
-const callAt, archAt, argumentsAt = 0, 4, 16
-
 var architectures = map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}
 
 // program answers other calls with ENOSYS. Go and the C library then do without a call that a later version of them tries.
 func program(arch uint32) []bpf.Instruction {
-	allow, loadCall := bpf.RetConstant{Val: unix.SECCOMP_RET_ALLOW}, bpf.LoadAbsolute{Off: callAt, Size: 4}
 	skipUnless := func(value uint32, skip int) bpf.Instruction {
 		return bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipFalse: uint8(skip)}
 	}
 	p := []bpf.Instruction{
-		bpf.LoadAbsolute{Off: archAt, Size: 4}, bpf.JumpIf{Cond: bpf.JumpEqual, Val: arch, SkipTrue: 1},
-		bpf.RetConstant{Val: unix.SECCOMP_RET_KILL_PROCESS}, loadCall,
+		seccomp.Architecture, bpf.JumpIf{Cond: bpf.JumpEqual, Val: arch, SkipTrue: 1},
+		bpf.RetConstant{Val: unix.SECCOMP_RET_KILL_PROCESS}, seccomp.Call,
 	}
 	for _, call := range allowed {
-		p = append(p, skipUnless(call, 1), allow)
+		p = append(p, skipUnless(call, 1), seccomp.Allow)
 	}
 	for _, r := range rules() {
 		const perArgument = 3
 		rest := perArgument*len(r.arguments) + 1
-		p = append(p, loadCall, skipUnless(r.call, rest))
+		p = append(p, seccomp.Call, skipUnless(r.call, rest))
 		for _, a := range r.arguments {
 			rest -= perArgument
-			p = append(p, bpf.LoadAbsolute{Off: argumentsAt + 8*a.index, Size: 4},
-				bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: a.mask}, skipUnless(a.value, rest))
+			p = append(p, seccomp.Argument(a.index), bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: a.mask}, skipUnless(a.value, rest))
 		}
-		p = append(p, allow)
+		p = append(p, seccomp.Allow)
 	}
-	return append(p, bpf.RetConstant{Val: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)})
+	return append(p, seccomp.Fail(unix.ENOSYS))
 }
 
 // FilterCalls is the last step of Enter: it sets no_new_privs and the seccomp filter. It needs no root.
@@ -92,23 +88,10 @@ func FilterCalls() error {
 	if !ok {
 		return fmt.Errorf("there is no seccomp filter for %s; use amd64 or arm64", runtime.GOARCH)
 	}
-	code, err := bpf.Assemble(program(arch))
-	if err != nil {
-		return err
-	}
-	filter := make([]unix.SockFilter, len(code))
-	for i, c := range code {
-		filter[i] = unix.SockFilter{Code: c.Op, Jt: c.Jt, Jf: c.Jf, K: c.K}
-	}
 	runtime.LockOSThread() // TSYNC copies this thread's no_new_privs to the other threads
 	defer runtime.UnlockOSThread()
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("set no_new_privs: %w", err)
 	}
-	const flags = unix.SECCOMP_FILTER_FLAG_TSYNC | unix.SECCOMP_FILTER_FLAG_TSYNC_ESRCH
-	header := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&header))); errno != 0 {
-		return fmt.Errorf("load the seccomp filter, which needs a kernel with CONFIG_SECCOMP_FILTER: %w", errno)
-	}
-	return nil
+	return seccomp.Load(program(arch), unix.SECCOMP_FILTER_FLAG_TSYNC|unix.SECCOMP_FILTER_FLAG_TSYNC_ESRCH)
 }
