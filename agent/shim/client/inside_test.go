@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/agent/shim/profile"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func rlimit(name string) []specs.POSIXRlimit {
@@ -284,13 +286,48 @@ func TestSeccompProfileIsApplied(t *testing.T) {
 	}
 }
 
-func TestAContainerHasTheTimerSlackOfItsAgent(t *testing.T) {
+// The default profile is two filters. Without a filter, these calls fail for their arguments.
+func TestEveryProcessHasBothPartsOfTheDefaultProfile(t *testing.T) {
 	t.Parallel()
+	p := newPod(t)
+	container := func(id string, filter *specs.LinuxSeccomp, args ...string) protocol.Container {
+		c := p.container(id, args...)
+		c.Spec.Process.Capabilities, c.Spec.Linux.Seccomp = &specs.LinuxCapabilities{}, filter
+		return c
+	}
+	p.run(container("confined", profile.DefaultSeccomp(nil), "sleep"))
+	p.run(container("unconfined", nil, "sleep"))
+	refused := unix.EPERM.Error()
+	for part, call := range map[string]string{"base": fmt.Sprint(unix.SYS_ADD_KEY), "rest": fmt.Sprint(unix.SYS_KEYCTL)} {
+		first := container(part, profile.DefaultSeccomp(nil), "call", call)
+		if p.runToEnd(first); !strings.Contains(fmt.Sprint(p.lines(first)), refused) {
+			t.Errorf("%s: the first process gets %q", part, p.lines(first))
+		}
+		for id, want := range map[string]bool{"confined": true, "unconfined": false} {
+			if _, got, _ := p.exec(id, "call", call); (got == refused) != want {
+				t.Errorf("%s: an exec in the container %s gets %q", part, id, got)
+			}
+		}
+	}
+	filters := func(id string) (count int) {
+		_, status, _ := p.exec(id, "cat", "/proc/1/status")
+		_, field, _ := strings.Cut(status, "Seccomp_filters:")
+		_, _ = fmt.Sscan(field, &count) // the count stays 0
+		return count
+	}
+	if added := filters("confined") - filters("unconfined"); added != 2 {
+		t.Errorf("the default profile adds %d filters, want 2", added)
+	}
+}
+
+func TestAContainerHasTheDefaultTimerSlack(t *testing.T) {
+	t.Parallel()
+	runtime.LockOSThread() // the thread starts the shim, and ends with the test
+	testkit.Must(t, unix.Prctl(unix.PR_SET_TIMERSLACK, 250_000, 0, 0, 0))
 	p := newPod(t)
 	c := p.container("slack", "slack")
 	p.runToEnd(c)
-	own, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	if diff := cmp.Diff([]string{fmt.Sprint("stdout F ", own)}, p.lines(c)); err != nil || diff != "" {
-		t.Error(err, diff)
+	if diff := cmp.Diff([]string{"stdout F 50000"}, p.lines(c)); diff != "" {
+		t.Error(diff)
 	}
 }

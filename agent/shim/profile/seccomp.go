@@ -13,12 +13,7 @@ import (
 // CAP_NET_ADMIN and so on.
 func DefaultSeccomp(caps []string) *specs.LinuxSeccomp {
 	refuse := uint(unix.EPERM)
-	names := strings.Fields(ordinary)
-	for capability, calls := range privileged {
-		if slices.Contains(caps, capability) {
-			names = append(names, strings.Fields(calls)...)
-		}
-	}
+	names := append(strings.Fields(ordinary), callsOf(caps)...)
 	slices.Sort(names)
 	out := &specs.LinuxSeccomp{
 		DefaultAction:   specs.ActErrno,
@@ -75,21 +70,27 @@ func sockets() specs.LinuxSyscall {
 	}
 }
 
+// namespaces are the flags by which clone makes new namespaces.
+const namespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
+	unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
+
 // noNamespaces allows clone for processes and threads, not for new namespaces.
-// clone3 hides its flags behind a pointer; ENOSYS makes programs use clone.
 func noNamespaces() []specs.LinuxSyscall {
-	const namespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
-		unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
-	missing := uint(unix.ENOSYS)
-	flags := uint(0)
-	if runtime.GOARCH == "s390x" { // has the arguments the other way round
-		flags = 1
-	}
 	return []specs.LinuxSyscall{
-		{
-			Names: []string{"clone"}, Action: specs.ActAllow,
-			Args: []specs.LinuxSeccompArg{{Index: flags, Value: namespaces, ValueTwo: 0, Op: specs.OpMaskedEqual}},
-		},
-		{Names: []string{"clone3"}, Action: specs.ActErrno, ErrnoRet: &missing},
+		{Names: []string{"clone"}, Action: specs.ActAllow, Args: []specs.LinuxSeccompArg{cloneFlags(namespaces, 0)}}, noClone3(),
 	}
+}
+
+// cloneFlags holds if the masked flags of clone have the value.
+func cloneFlags(mask, value uint64) specs.LinuxSeccompArg {
+	arg := specs.LinuxSeccompArg{Value: mask, ValueTwo: value, Op: specs.OpMaskedEqual}
+	if runtime.GOARCH == "s390x" { // has the arguments the other way round
+		arg.Index = 1
+	}
+	return arg
+}
+
+// noClone3 makes programs use clone, because clone3 hides its flags behind a pointer.
+func noClone3() specs.LinuxSyscall {
+	return specs.LinuxSyscall{Names: []string{"clone3"}, Action: specs.ActErrno, ErrnoRet: new(uint(unix.ENOSYS))}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"time"
 
 	_ "github.com/opencontainers/cgroups/devices" // device rules need it
 	"github.com/opencontainers/runc/libcontainer"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/supervisor"
+	"github.com/holt-project/holt/internal/linux/sysmon"
 )
 
 // InitContainer takes over when libcontainer has started us as a container's first
@@ -31,7 +33,7 @@ func InitContainer() {
 		fmt.Fprintln(os.Stderr, "set parent-death signal:", err)
 		os.Exit(255)
 	}
-	calmSysmon()
+	sysmon.Calm(2 * time.Millisecond) // one goroutine is at work; the command replaces the main thread, and keeps that thread's slack
 	libcontainer.Init()
 }
 

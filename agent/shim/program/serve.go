@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/opencontainers/runc/libcontainer/utils"
 	"github.com/sirupsen/logrus"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/supervisor"
+	"github.com/holt-project/holt/internal/linux/sysmon"
 )
 
 // serve owns a pod until it is shut down. It reads the pod's folder from its standard input, for which it may wait long, and
@@ -25,6 +27,7 @@ func serve() error {
 		return err
 	}
 	parent := os.NewFile(protocol.ReadyFD, "ready")
+	sysmon.Calm(500 * time.Microsecond)
 	ahead := supervisor.Prepare()
 	dir, err := io.ReadAll(os.Stdin)
 	if err != nil || len(dir) == 0 {

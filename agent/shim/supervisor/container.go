@@ -22,6 +22,7 @@ import (
 // container is one container of the pod.
 type container struct {
 	name    string
+	fork    *thread        // forks its processes
 	engine  engine         // nil before it is forked
 	spec    *specs.Process // what further processes of the container are like
 	process process        // nil before it is forked
@@ -87,7 +88,8 @@ func (s *Supervisor) forkContainer(c *container, spec protocol.Container) error 
 	}
 	first.Init = true
 	c.streams.attach(first)
-	err = apart(s, spec.ID, spec.Spec.Root.Path, func() (err error) {
+	c.fork = s.splitSeccomp(config)
+	err = apart(s, c, spec.Spec.Root.Path, func() (err error) {
 		if c.engine, err = newEngine(s, spec.ID, config); err != nil {
 			return err
 		}

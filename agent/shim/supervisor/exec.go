@@ -106,7 +106,7 @@ func (e *execution) fork(asked *protocol.Exec) error {
 	// Until the process is excluded, the reaper would take it for an orphan.
 	e.s.reaper.forking.RLock()
 	defer e.s.reaper.forking.RUnlock()
-	err = apart(e.s, e.c.id(), "", func() (err error) {
+	err = apart(e.s, e.c, "", func() (err error) {
 		e.process, err = e.c.engine.Start(further)
 		return err
 	})

@@ -39,12 +39,14 @@ func namespacePath(dir, name string) string {
 type Ahead struct {
 	thread *thread
 	err    error
+
+	filtered *thread // for the Supervisor
 }
 
 // Prepare makes them, and whatever else is the same for every pod. They go with the process, or to the pod of Serve.
 func Prepare() *Ahead {
 	warmUp()
-	a := &Ahead{thread: newThread()}
+	a := &Ahead{thread: newThread(), filtered: newFilteredThread()}
 	a.thread.do(func() {
 		if a.err = enterNamespaces(protocol.Pod{}, 0); a.err == nil {
 			a.err = raiseLoopback()

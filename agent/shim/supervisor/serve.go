@@ -53,6 +53,7 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 		return err
 	}
 	s := newSupervisor(dir, pod, group, log)
+	s.filtered = ahead.filtered
 	s.beginJoin(own) // after limitPod, because no cgroup can be made during the move
 	if err := becomeParent(log); err != nil {
 		return err

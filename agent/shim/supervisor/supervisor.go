@@ -36,10 +36,11 @@ type Supervisor struct {
 	pod   protocol.Pod
 	group *cgroup.Group
 	log   *slog.Logger
-	fork  *thread       // every container is forked here
+	fork  *thread       // forks the pause, and the containers that filtered does not fork
 	ended chan struct{} // closed by end
 	pause *pause        // nil unless the containers share a PID namespace; set before anything is served
 
+	filtered *thread   // forks containers with the default seccomp profile, unless it is nil; set before anything is served
 	deadline *deadline // set before anything is served
 
 	endOnce sync.Once

@@ -2,7 +2,14 @@
 
 package supervisor
 
-import "runtime"
+import (
+	"runtime"
+
+	"golang.org/x/sys/unix"
+)
+
+// timerSlack is the kernel's default, in nanoseconds. A thread may have inherited more: see package sysmon.
+const timerSlack = 50_000
 
 // thread runs functions on one operating system thread that ends only with the
 // process. Containers get SIGKILL when the thread that forked them ends; other
@@ -14,6 +21,7 @@ func newThread() *thread {
 	t := &thread{work: make(chan func())}
 	go func() {
 		runtime.LockOSThread()
+		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, timerSlack, 0, 0, 0) // for the containers; it cannot fail
 		for do := range t.work {
 			do()
 		}

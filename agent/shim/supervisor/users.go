@@ -49,11 +49,11 @@ func join(path string) error {
 // that everybody may enter. Nobody else sees them there.
 const rootsIn = "/dev/shm"
 
-// apart runs do on the thread that forks containers. With users of its own, a container cannot go the way to its root file
+// apart runs do on the thread that forks the container. With users of its own, a container cannot go the way to its root file
 // system on the machine, which is closed to them. So do has a view of the machine's mounts in which the container's is at
 // rootsIn; the container takes it along. rootfs may be empty for a container that has begun.
-func apart(s *Supervisor, id, rootfs string, do func() error) (err error) {
-	s.fork.do(func() {
+func apart(s *Supervisor, c *container, rootfs string, do func() error) (err error) {
+	c.fork.do(func() {
 		if s.pod.Users == nil {
 			err = do()
 			return
@@ -63,7 +63,7 @@ func apart(s *Supervisor, id, rootfs string, do func() error) (err error) {
 			return
 		}
 		defer machine.Close()
-		if err = showRoot(id, rootfs); err == nil {
+		if err = showRoot(c.id(), rootfs); err == nil {
 			err = do()
 		}
 		if back := unix.Setns(int(machine.Fd()), unix.CLONE_NEWNS); back != nil {

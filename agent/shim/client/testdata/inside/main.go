@@ -95,6 +95,10 @@ func main() {
 		<-c
 	case "reboot": // a system call to be denied
 		fmt.Println(syscall.Reboot(syscall.LINUX_REBOOT_CMD_CAD_OFF))
+	case "call": // NUMBER: the error of a system call whose arguments are 0
+		number, _ := strconv.Atoi(os.Args[2])
+		_, _, errno := syscall.Syscall6(uintptr(number), 0, 0, 0, 0, 0, 0)
+		fmt.Print(errno)
 	case "echo": // one line of stdin
 		line, _ := bufio.NewReader(os.Stdin).ReadString('\n')
 		fmt.Print("got ", line)
