@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/netdump"
+	"github.com/holt-project/holt/internal/linux/sysmon"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/upgrade"
 )
@@ -100,6 +101,7 @@ type ownAddress struct {
 // takes the new one. work goes on if a start would find no better address: the loss may be a cable that is put back.
 func (n *nodeFlags) runAt(ctx context.Context, flag, dataDir string, address netip.Addr, upgrades *upgrade.Process,
 	work func(context.Context) error) error {
+	sysmon.Calm(250 * time.Microsecond) // about one sync of a fast disk
 	a := ownAddress{address, flag, n.address != ""}
 	if certifiedAddress(dataDir).IsValid() && dualstack.IsHost(a.Addr) && machineLacks(a.Addr) { // before the certificate follows
 		return a.missing()
