@@ -30,6 +30,8 @@ type starter struct {
 	retryAt map[string]time.Time // when a container that could not be configured is tried again
 	// failed has the error of each container whose last start failed.
 	failed map[string]*corev1.ContainerStateWaiting
+	// launched says that the last step has started a main container, which the facts do not show yet.
+	launched bool
 }
 
 // converge brings a living pod one step nearer to what is desired.
@@ -228,6 +230,7 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	failpoint.Here(failpoint.Started)
 	f.Waiting = nil
 	s.puller.used(c.Name)
+	s.launched = mainContainer(pod, c.Name)
 	return 0, nil // its start is observed next
 }
 

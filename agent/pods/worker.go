@@ -103,6 +103,7 @@ func (w *worker) run(ctx context.Context) {
 		if syncCtx.Err() != nil {
 			syncCtx = w.syncContext(ctx)
 		}
+		w.starter.launched = false
 		wait, err := w.countedStep(ctx, syncCtx)
 		if errors.Is(err, errForgotten) {
 			return
@@ -118,7 +119,9 @@ func (w *worker) run(ctx context.Context) {
 			wait = w.retry.pause()
 			w.state.log.Warn("pod is tried again", "in", wait, "error", err)
 		}
-		w.publish()
+		if !w.starter.launched || wait > 0 { // otherwise the status is outdated, and the next step follows at once
+			w.publish()
+		}
 		if wait > 0 {
 			w.sleep(ctx, wait)
 		}
