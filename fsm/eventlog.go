@@ -19,16 +19,17 @@ func (e Event) keeps() int64 {
 type eventLog struct {
 	cap     int
 	events  []Event
-	bytes   int64  // the sum of the events' keeps
-	evicted uint64 // revision of the newest event that is gone
+	topics  []topicMask // of each event; unlike events, it is read only under the lock
+	bytes   int64       // the sum of the events' keeps
+	evicted uint64      // revision of the newest event that is gone
 }
 
 // append returns the events that had to go for e.
-func (l *eventLog) append(e Event) (gone []Event) {
+func (l *eventLog) append(e Event, topics topicMask) (gone []Event) {
 	if len(l.events) >= 2*l.cap {
 		gone = l.evict(l.cap)
 	}
-	l.events = append(l.events, e)
+	l.events, l.topics = append(l.events, e), append(l.topics, topics)
 	l.bytes += e.keeps()
 	return gone
 }
@@ -44,10 +45,13 @@ func (l *eventLog) evict(n int) []Event {
 	}
 	l.evicted = gone[n-1].Object.Revision
 	l.events = append(make([]Event, 0, 2*(len(l.events)-n)), l.events[n:]...)
+	l.topics = append(make([]topicMask, 0, cap(l.events)), l.topics[n:]...)
 	return gone
 }
 
-func (l *eventLog) reset(revision uint64) { l.events, l.bytes, l.evicted = nil, 0, revision }
+func (l *eventLog) reset(revision uint64) {
+	l.events, l.topics, l.bytes, l.evicted = nil, nil, 0, revision
+}
 
 func (l *eventLog) last() uint64 {
 	if n := len(l.events); n > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -63,6 +64,49 @@ func TestAWaitingWatchSkipsWhatDoesNotConcernIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The first events are logged before any watch has used the index.
+func TestAWatchThatIsBehindSkipsMostOtherEvents(t *testing.T) {
+	const others = 1000
+	s := fsm.New(schema(), 0)
+	w := watch(t, s, "", 0)
+	apply(t, s, create(cm("x", "early", "1")))
+	w.OnlyIndexed("value", "1")
+	for i := range others {
+		apply(t, s, create(cm(fmt.Sprint("n", i), fmt.Sprint("other", i), fmt.Sprint("v", i))))
+	}
+	apply(t, s, update(cm("x", "early", "2")))
+	events, err := w.Poll()
+	if err != nil || len(events) < 2 || len(events) > others/4 {
+		t.Fatalf("%d events: %v", len(events), err)
+	}
+	if first, last := events[0].Object, events[len(events)-1].Object; first.Name != "early" || last.Name != "early" {
+		t.Errorf("the events go from %s to %s", first.Name, last.Name)
+	}
+}
+
+func TestAChangeReachesThousandsOfWatchesWhileOthersLeave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const each = 1500
+		s := fsm.New(schema(), 0)
+		leaving, leave := context.WithCancel(t.Context())
+		var reached atomic.Int64
+		for range each {
+			stays, leaves := watch(t, s, "", 0), watch(t, s, "", 0)
+			go func() { _, _ = leaves.Next(leaving) }()
+			go func() {
+				events, _ := stays.Next(t.Context())
+				reached.Add(int64(len(events)))
+			}()
+		}
+		synctest.Wait()
+		apply(t, s, create(cm("x", "a", "1")))
+		leave()
+		if synctest.Wait(); reached.Load() != each {
+			t.Errorf("the change has reached %d of %d watches", reached.Load(), each)
+		}
+	})
 }
 
 func TestForget(t *testing.T) {

@@ -88,8 +88,7 @@ func (s *Store) publish(next *state, events []Event, recorded, forgotten []Outco
 // record adds an event to a log. The caller holds mu.
 func (s *Store) record(resource string, e Event) {
 	s.kept += e.keeps()
-	s.discard(s.log(resource).append(e))
-	s.sleepers.wakeFor(resource, e)
+	s.discard(s.log(resource).append(e, s.sleepers.wakeFor(resource, e)))
 }
 
 // Forget drops the events up to a revision, and the encodings that nobody has used since the last call.

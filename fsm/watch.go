@@ -67,7 +67,13 @@ func (w *Watch) OnlyIndexed(index, value string) {
 	if w.s.sleepers.indexes[resource] == nil {
 		w.s.sleepers.indexes[resource] = map[string]IndexFunc{}
 	}
-	w.s.sleepers.indexes[resource][index] = values
+	if w.s.sleepers.indexes[resource][index] == nil {
+		w.s.sleepers.indexes[resource][index] = values
+		logged := w.s.log(resource).topics // they lack this index
+		for i := range logged {
+			logged[i] = allTopics
+		}
+	}
 }
 
 // Next returns the next events, at least one, waiting for them if need be. It fails with ErrCompacted when the
@@ -100,25 +106,28 @@ func (w *Watch) Revision() uint64 { return w.at }
 func (w *Watch) poll(waits bool) ([]Event, *sleeper, error) {
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
-	all, err := w.s.log(w.topic.resource).after(w.at)
+	log := w.s.log(w.topic.resource)
+	all, err := log.after(w.at)
 	if err != nil {
 		return nil, nil, err
 	}
 	w.at = max(w.at, w.s.state.Load().revision)
-	if mine := w.mine(all); len(mine) > 0 || !waits {
+	if mine := w.mine(all, log.topics[len(log.topics)-len(all):]); len(mine) > 0 || !waits {
 		return mine, nil, nil
 	}
 	return nil, w.s.sleepers.add(w.topic), nil
 }
 
-func (w *Watch) mine(all []Event) []Event {
-	if w.namespace == "" {
+// mine reads only the masks of most other events. In a burst, each node's watch passes over the events of all nodes.
+func (w *Watch) mine(all []Event, topics []topicMask) []Event {
+	mask := w.topic.mask()
+	if mask == 0 {
 		return all
 	}
 	var mine []Event
-	for _, e := range all {
-		if e.Object.Namespace == w.namespace {
-			mine = append(mine, e)
+	for i, has := range topics {
+		if has&mask == mask && (w.namespace == "" || all[i].Object.Namespace == w.namespace) {
+			mine = append(mine, all[i])
 		}
 	}
 	return mine

@@ -180,6 +180,9 @@ func (w *Watcher) pull(ctx context.Context) ([]fsm.Event, error) {
 // translate leaves out what the selectors do not let through.
 func (w *Watcher) translate(ctx context.Context, changes []fsm.Event) []Event {
 	var events []Event
+	if w.sel.all() {
+		events = make([]Event, 0, len(changes))
+	}
 	for _, c := range changes {
 		if e := w.sel.event(ctx, c); e.Type != "" {
 			events = append(events, e)
