@@ -26,6 +26,7 @@ type frameWriter struct {
 	a       accepted
 	// columns says that a table with its column definitions was sent: later ones carry none.
 	columns bool
+	gzip    bool          // of JSON
 	pending *bytes.Buffer // from the pool buffers; nil while no event is buffered
 	timer   *writeTimer
 	// socket, unless nil, takes each event as one message. Then w, control and timer are nil.
@@ -39,6 +40,9 @@ const eventError fsm.EventType = "ERROR"
 func (f *frameWriter) respond(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", f.a.contentType(true))
 	w.Header().Set("Cache-Control", "no-cache, private")
+	if f.gzip {
+		w.Header().Set("Content-Encoding", "gzip")
+	}
 	w.WriteHeader(http.StatusOK)
 	f.w, f.control = w, http.NewResponseController(w)
 	f.timer = newWriteTimer(f.control)
@@ -155,16 +159,28 @@ func (f *frameWriter) end(err error) {
 
 // frame writes one event whose object is encoded already.
 func (f *frameWriter) frame(t fsm.EventType, object []byte) error {
+	switch {
+	case f.gzip:
+		f.buffer().Write(gzipFrame(t, object))
+	case f.a.format == formatProtobuf:
+		if err := protobufFrame(f.buffer(), t, object); err != nil {
+			return err
+		}
+	default:
+		jsonFrame(f.buffer(), t, object)
+	}
+	return f.added(object)
+}
+
+func (f *frameWriter) buffer() *bytes.Buffer {
 	if f.pending == nil {
 		f.pending = newBuffer()
 	}
-	if f.a.format == formatProtobuf {
-		if err := protobufFrame(f.pending, t, object); err != nil {
-			return err
-		}
-	} else {
-		jsonFrame(f.pending, t, object)
-	}
+	return f.pending
+}
+
+// added counts an event that is in the buffer, and sends a full buffer.
+func (f *frameWriter) added(object []byte) error {
 	f.r.series.Sent(len(object))
 	if f.socket == nil && f.pending.Len() < bufferSize {
 		return nil

@@ -36,6 +36,7 @@ var slicePeers = &view{
 	resource: discoveryv1.SchemeGroupVersion.WithResource("endpointslices"),
 	of:       func(v fsm.Value) (any, bool) { return nodepeer.OfSlice(v.(*discoveryv1.EndpointSlice)), true },
 	changed:  func(_, _ fsm.Value) bool { return true },
+	gzip:     true,
 }
 
 // serveAgents serves the requests that only agents make. It reports false for any other request.

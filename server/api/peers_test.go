@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestPodPeersShowOnlyWhatPoliciesNeed(t *testing.T) {
@@ -138,4 +140,45 @@ func TestSlicePeersKeepOnlyTheConditionsThatAreNoDefaults(t *testing.T) {
 	if whole := c.must("GET", group+"/endpointslices", "", 200); !strings.Contains(string(whole.body), `"name":"hidden"`) {
 		t.Errorf("the view has changed the stored slice: %s", whole.body)
 	}
+}
+
+// Each event must arrive before the next change is made.
+func TestSlicePeersAreCompressedForClientsThatAsk(t *testing.T) {
+	const all, own = "/apis/discovery.k8s.io/v1/endpointslices", "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+	c := newCluster(t)
+	var watches []*json.Decoder
+	open := func(compressed bool) {
+		client := http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableCompression: !compressed}}
+		res, err := client.Do(c.request("GET", all+"?view=peer&watch=1", ""))
+		if err != nil || res.Uncompressed != compressed {
+			t.Fatalf("asked for gzip: %t; got %+v, %v", compressed, res, err)
+		}
+		t.Cleanup(func() { res.Body.Close() })
+		watches = append(watches, json.NewDecoder(res.Body))
+	}
+	expect := func(want string, watches ...*json.Decoder) {
+		for _, w := range watches {
+			var e struct {
+				Type   string
+				Object metav1.PartialObjectMetadata
+			}
+			for e.Type == "" || e.Type == "BOOKMARK" {
+				testkit.Must(t, w.Decode(&e))
+			}
+			if got := e.Type + " " + e.Object.Labels["step"]; got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}
+	}
+	open(false)
+	open(true)
+	c.must("POST", own, `{"apiVersion":"discovery.k8s.io/v1","kind":"EndpointSlice","addressType":"IPv4",
+		"metadata":{"name":"web","labels":{"step":"1"}}}`, 201)
+	expect("ADDED 1", watches...)
+	c.must("PATCH", own+"/web", `{"metadata":{"labels":{"step":"2"}}}`, 200, "Content-Type", "application/merge-patch+json")
+	expect("MODIFIED 2", watches...)
+	open(true)
+	expect("ADDED 2", watches[2])
+	c.must("DELETE", own+"/web", "", 200)
+	expect("DELETED 2", watches...)
 }

@@ -164,7 +164,7 @@ const unknownLength = math.MaxInt
 // beginBody sends the header for a body of n bytes, which is compressed if it is large and the client can read that.
 func beginBody(w http.ResponseWriter, r *http.Request, code, n int) (out io.Writer, end func()) {
 	w.Header().Add("Vary", "Accept-Encoding")
-	if n >= gzipThreshold && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+	if n >= gzipThreshold && acceptsGzip(r) {
 		w.Header().Set("Content-Encoding", "gzip")
 		w.WriteHeader(code)
 		z, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid

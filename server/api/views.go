@@ -24,6 +24,8 @@ type view struct {
 	of func(fsm.Value) (narrow any, shown bool)
 	// changed reports whether watchers must learn of a change.
 	changed func(old, now fsm.Value) bool
+	// gzip compresses the events of watches, which pays for large objects.
+	gzip bool
 
 	items sync.Map // *viewItem by weak.Pointer[fsm.Object]; an item is removed when its object is collected
 }
@@ -36,6 +38,21 @@ type viewItem struct {
 
 	compare sync.Once
 	changed bool // against the previous version; set by compare
+
+	mu      sync.Mutex
+	gzipped map[fsm.EventType][]byte // guarded by mu
+}
+
+func (i *viewItem) gzipFrame(t fsm.EventType) []byte {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.gzipped == nil {
+		i.gzipped = map[fsm.EventType][]byte{}
+	}
+	if i.gzipped[t] == nil {
+		i.gzipped[t] = gzipFrame(t, i.data)
+	}
+	return i.gzipped[t]
 }
 
 func (v *view) item(o *fsm.Object) *viewItem {
@@ -115,7 +132,7 @@ func (ws *watches) watchView(w http.ResponseWriter, r *request, v *view) {
 		ws.out.fail(w, r.http, err)
 		return
 	}
-	frames := &frameWriter{out: ws.out, r: r, a: accepted{format: formatJSON}}
+	frames := &frameWriter{out: ws.out, r: r, a: accepted{format: formatJSON}, gzip: v.gzip && acceptsGzip(r.http)}
 	frames.respond(w)
 	defer frames.close()
 	if err := ws.stream(ctx, watcher, frames, v.writer(frames)); inStream(err) {
@@ -137,6 +154,9 @@ func (v *view) writer(frames *frameWriter) func(storage.Event) error {
 			return frames.frame(kind, fmt.Appendf(nil, `{"metadata":{"resourceVersion":"%d"}}`, e.Revision))
 		case item.err != nil:
 			return item.err
+		case frames.gzip:
+			frames.buffer().Write(item.gzipFrame(kind))
+			return frames.added(item.data)
 		}
 		return frames.frame(kind, item.data)
 	}

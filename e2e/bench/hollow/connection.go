@@ -82,7 +82,7 @@ func (c *connection) watch(path, revision string) error {
 	c.block.Reset()
 	for _, field := range [][2]string{{":method", "GET"}, {":scheme", "https"}, {":authority", c.host()},
 		{":path", path + "&watch=1&allowWatchBookmarks=true&resourceVersion=" + revision},
-		{"impersonate-user", user}, {"impersonate-group", "system:nodes"}} {
+		{"accept-encoding", "gzip"}, {"impersonate-user", user}, {"impersonate-group", "system:nodes"}} {
 		_ = c.headers.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]}) // into a buffer
 	}
 	id := c.next
