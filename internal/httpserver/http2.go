@@ -123,6 +123,7 @@ func (c *http2Conn) flush() {
 func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 	defer c.conn.Close()
 	var seen, lastUse time.Time // lastUse is when the end of the last stream was written
+	var out output              // it escapes, so a variable of the loop would be allocated for each write
 	send := (*output).sendTo
 	if c.server.limits.patient {
 		send = (*output).writeTo
@@ -131,8 +132,8 @@ func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 		<-c.wake
 		runtime.Gosched() // handlers that are ready add their frames
 		c.mu.Lock()
-		out, idleSince := c.out, c.idleSince
-		c.out, closed = output{}, c.closed
+		idleSince := c.idleSince
+		out, c.out, closed = c.out, output{}, c.closed
 		c.room.Broadcast()
 		c.mu.Unlock()
 		if send(&out, c.conn) != nil {
