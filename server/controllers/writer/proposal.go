@@ -7,10 +7,10 @@ import (
 	"github.com/holt-project/holt/server/admission"
 )
 
-// Bounds of one proposal: what consensus takes without slowing its followers down.
+// Bounds of one proposal: a client's write waits until the entry before it is applied.
 const (
 	maxProposal = 1 << 20 // bytes
-	maxOps      = 1000
+	maxOps      = 32
 )
 
 // step is one change as the log takes it.

@@ -212,7 +212,7 @@ func TestNoEventsInTerminatingNamespaces(t *testing.T) {
 	}
 }
 
-// A batch of any size goes through, in proposals that consensus takes.
+// A batch of any size goes through, in proposals that keep no client waiting.
 func TestLargeBatches(t *testing.T) {
 	c := ct.New(t)
 	c.Refuse = func(ops []fsm.Op) error {
@@ -220,7 +220,7 @@ func TestLargeBatches(t *testing.T) {
 		for _, op := range ops {
 			size += len(op.Raw)
 		}
-		if size > 4<<20 || len(ops) > 4096 {
+		if size > 4<<20 || len(ops) > 32 {
 			return fmt.Errorf("%d ops of %d bytes are too large", len(ops), size)
 		}
 		return nil
