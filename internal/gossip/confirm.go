@@ -24,6 +24,11 @@ type datagram struct {
 // Answer sets the function that tells other members whether a claim is true. It must not block.
 func (p *Pool) Answer(isTrue func(claim string) bool) { p.isTrue.Store(&isTrue) }
 
+func (p *Pool) holds(claim string) bool {
+	isTrue := p.isTrue.Load()
+	return isTrue != nil && (*isTrue)(claim)
+}
+
 // Confirm reports whether the member found the claim true at some moment during the call. A member does not answer a
 // false claim, so Confirm asks until ctx ends. It asks a member that the pool has given up at the member's last address.
 func (p *Pool) Confirm(ctx context.Context, name, claim string) bool {
@@ -34,7 +39,11 @@ func (p *Pool) Confirm(ctx context.Context, name, claim string) bool {
 	tick := time.NewTicker(resendInterval)
 	defer tick.Stop()
 	for {
-		p.send(p.lastAddress(name), question)
+		if name != p.name {
+			p.send(p.lastAddress(name), question)
+		} else if p.holds(claim) {
+			return true
+		}
 		select {
 		case <-yes:
 			return true
@@ -58,13 +67,13 @@ type datagrams Pool
 func (m *datagrams) NotifyMsg(data []byte) {
 	p := (*Pool)(m)
 	var d datagram
-	switch isTrue := p.isTrue.Load(); {
+	switch {
 	case json.Unmarshal(data, &d) != nil:
 	case d.Claim == "":
 		if yes, ok := p.questions.LoadAndDelete(d.ID); ok {
 			close(yes.(chan struct{}))
 		}
-	case d.To == p.name && isTrue != nil && (*isTrue)(d.Claim):
+	case d.To == p.name && p.holds(d.Claim):
 		p.send(d.From, datagram{ID: d.ID})
 	}
 }

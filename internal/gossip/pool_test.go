@@ -166,6 +166,10 @@ func TestConfirm(t *testing.T) {
 	if confirms("agent/witness", "false", 300*time.Millisecond) || confirms("agent/unknown", "true", 300*time.Millisecond) {
 		t.Error("a false claim is confirmed, or an unknown member confirms")
 	}
+	asker.Answer(func(claim string) bool { return claim == "own" })
+	if !confirms("agent/asker", "own", 0) || confirms("agent/asker", "true", 0) {
+		t.Error("a member does not answer its own question at once")
+	}
 	witness.stop()
 	asker.await(t, "the witness is given up", func() bool { return !asker.Alive("agent/witness") })
 	start(t, "agent/other", at, key).Answer(func(string) bool { return true })
