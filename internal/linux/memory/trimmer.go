@@ -44,6 +44,9 @@ type Trimmer struct {
 	Starting bool
 	// Headroom is how many bytes the heap may grow at least between collections under heavy load.
 	Headroom uint64
+	// Burst is how many bytes heavy load may allocate at its beginning without a collection, if that much is live. Collecting a
+	// large heap slows all requests for seconds, unless it waits for the quiet moment behind a burst.
+	Burst uint64
 	// Lingers keeps the Headroom through quiet moments, which otherwise end it.
 	Lingers bool
 }
@@ -68,7 +71,8 @@ func ForProxy() Trimmer {
 // ForServer makes the Trimmer of a server. A burst of writes may use a small part of the machine to save collections.
 func ForServer() Trimmer {
 	t := New()
-	t.Headroom = uint64(min(Limit(os.DirFS("/"))/32, 64<<20))
+	limit := uint64(Limit(os.DirFS("/")))
+	t.Headroom, t.Burst = min(limit/32, 64<<20), limit/16
 	return t
 }
 
@@ -88,7 +92,8 @@ func (t Trimmer) Run(ctx context.Context) {
 	defer tick.Stop()
 	before := t.Read().Allocated
 	percent := 100
-	var gaps uint64 // between live objects; the last Return could not give them back
+	var gaps uint64       // between live objects; the last Return could not give them back
+	var beforeLoad uint64 // what was allocated before the heavy load began
 	for calm, loaded := 0, 0; ; {
 		select {
 		case <-tick.C:
@@ -96,13 +101,20 @@ func (t Trimmer) Run(ctx context.Context) {
 			return
 		}
 		now := t.Read()
+		if loaded == 0 {
+			beforeLoad = before
+		}
 		if loaded = max(loaded-1, 0); t.Headroom > 0 && now.Allocated-before > heavy {
 			loaded = heavyFor
 		}
 		next := spared(now.Live)
 		if loaded > 0 {
 			const smallestHeap = 4 << 20 // Go applies the percentage to no less
-			next = max(next, int(100*t.Headroom/max(now.Live, smallestHeap)))
+			room := t.Headroom
+			if burst := min(t.Burst, now.Live); now.Allocated-beforeLoad < burst {
+				room = max(room, burst)
+			}
+			next = max(next, int(100*room/max(now.Live, smallestHeap)))
 		}
 		if max(next-percent, percent-next) >= 5 { // the world stops for it
 			percent = next

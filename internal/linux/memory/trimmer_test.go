@@ -77,3 +77,27 @@ func TestOwnHeap(t *testing.T) {
 		t.Errorf("%+v", u)
 	}
 }
+
+func TestOnlyTheBeginningOfHeavyLoadPostponesACollection(t *testing.T) {
+	for burst, want := range map[uint64][]int{2 << 30: {50, 100, 50}, 768 << 20: {50, 75, 50}, 128 << 20: {50}} {
+		synctest.Test(t, func(t *testing.T) {
+			u, begun := memory.Usage{Allocated: 9 << 30, Live: 1 << 30, Held: 1 << 30}, time.Now()
+			var percents []int
+			trimmer := memory.Trimmer{
+				Headroom: 64 << 20, Burst: burst,
+				Read: func() memory.Usage {
+					if time.Since(begun) > 5*time.Second {
+						u.Allocated += 100 << 20
+					}
+					return u
+				},
+				Spare: func(p int) { percents = append(percents, p) },
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if trimmer.Run(ctx); !slices.Equal(percents, want) {
+				t.Errorf("with a burst of %d MiB, the heap may grow by %v percent, want %v", burst>>20, percents, want)
+			}
+		})
+	}
+}
