@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -78,6 +79,9 @@ func parse(args []string) (o options, err error) {
 		return o, errUsage
 	}
 	o.plans, err = selectPlans(flags.Arg(0), strings.Fields(strings.ReplaceAll(*only, ",", " ")))
+	if err == nil && o.plans[0].alone && *side == "" {
+		o.sides = []int{ours}
+	}
 	return o, err
 }
 
@@ -97,6 +101,9 @@ func run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	table := &figures.Table{Name: "peers-" + o.plans[0].table, Columns: []string{ours: "Holt", theirs: "Kubernetes"}}
+	if !slices.Contains(o.sides, theirs) {
+		table.Columns = table.Columns[:theirs]
+	}
 	return o.Measure(ctx, table, func(ctx context.Context) error { return o.allRounds(ctx, table, dir) })
 }
 

@@ -15,6 +15,7 @@ type plan struct {
 	// theirNodes, unless zero, is the size for Kubernetes. Holt's nodes then renew no Lease, like its agents.
 	theirNodes int
 	extra      bool // runs only when -only names it: it takes minutes, and is in no page
+	alone      bool // Holt is compared with itself, so Kubernetes runs only with -side theirs
 	readings   bool // a round takes so long that one is published
 	measures   []measure
 }
@@ -33,7 +34,7 @@ var plans = []plan{
 	{table: "custom", servers: 1, measures: []measure{{"custom", (*visit).custom}}},
 	{table: "hollow", servers: 1, nodes: 1000, measures: []measure{{"deployment", (*visit).deploy}}},
 	{table: "hollow", servers: 1, nodes: 1000, measures: []measure{{"schedule", placing("anywhere", "")}}},
-	{table: "rollout", servers: 1, nodes: 150, measures: []measure{{"rollouts", (*visit).rollouts}}},
+	{table: "rollout", servers: 1, nodes: 150, alone: true, measures: []measure{{"rollouts", (*visit).rollouts}}},
 	{table: "scale", servers: 1, nodes: 3000, theirNodes: 500, readings: true, measures: []measure{{"scale", (*visit).scale}}},
 	{table: "hollow", servers: 1, nodes: 5000, extra: true, measures: []measure{{"apart", placing("one on each node", apart)}}},
 	{table: "hollow", servers: 1, nodes: 5000, extra: true, measures: []measure{{"zones", placing("over zones", overZones)}}},

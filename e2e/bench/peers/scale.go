@@ -166,7 +166,7 @@ func (v *visit) costOfWrite(ctx context.Context, first int64) (time.Duration, er
 	return costs[len(costs)/2], nil
 }
 
-// rollOutBesideWrites takes the time of another client's writes. They are due every 20 ms, and count from then.
+// rollOutBesideWrites takes the time of another client's writes. They are due every 10 ms, and count from then.
 func (v *visit) rollOutBesideWrites(ctx context.Context, a app) error {
 	type write struct {
 		took time.Duration
@@ -177,7 +177,7 @@ func (v *visit) rollOutBesideWrites(ctx context.Context, a app) error {
 	results, sent := make(chan write, 1024), make(chan int64)
 	go func() {
 		var n int64
-		for due := time.Now(); pause(writing, time.Until(due)) == nil; due, n = due.Add(20*time.Millisecond), n+1 {
+		for due := time.Now(); pause(writing, time.Until(due)) == nil; due, n = due.Add(10*time.Millisecond), n+1 {
 			go func(due time.Time, n int64) {
 				_, err := v.load.Clients[1].Do(ctx, changing.CreateConfigMap(n))
 				results <- write{time.Since(due), err}
