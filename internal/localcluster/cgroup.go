@@ -110,6 +110,18 @@ func (h hierarchy) delegate(dir string) {
 	}
 }
 
+// weigh gives a cgroup a multiple of the default CPU weight. It is a best effort, because most hierarchies lack that controller.
+func (c cgroups) weigh(path string, times int) {
+	for _, h := range c {
+		file, usual := "cpu.shares", 1024
+		if h.v2 {
+			file, usual = "cpu.weight", 100
+		}
+		const most = 100 // of version 2
+		_ = os.WriteFile(filepath.Join(h.mount, path, file), []byte(strconv.Itoa(usual*min(times, most))), 0)
+	}
+}
+
 func inheritCpuset(dir string) error {
 	for _, file := range []string{"cpuset.cpus", "cpuset.mems"} {
 		own, err := os.ReadFile(filepath.Join(dir, file))

@@ -20,6 +20,7 @@ type host struct {
 	hostRecord
 	paths  paths
 	cgroup string // relative to the root of every hierarchy
+	weight int    // for the CPU, in agents
 	env    []string
 	groups cgroups
 	lan    lan
@@ -65,7 +66,11 @@ func (h *host) boot(ctx context.Context) error {
 			return err
 		}
 	}
-	return h.groups.make(filepath.Join(h.cgroup, mainCgroup))
+	if err := h.groups.make(filepath.Join(h.cgroup, mainCgroup)); err != nil {
+		return err
+	}
+	h.groups.weigh(h.cgroup, h.weight)
+	return nil
 }
 
 // start boots the host where it is not, and runs its holt process, which must not run.

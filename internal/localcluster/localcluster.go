@@ -100,7 +100,8 @@ func (s *Cluster) adopt(rec *record) {
 	s.admin = adminKubeconfig{file: s.Kubeconfig(), copy: rec.Kubeconfig, servers: rec.servers()}
 	for _, h := range rec.Hosts {
 		s.hosts = append(s.hosts, &host{
-			hostRecord: h, paths: hostPaths(s.dir, h.Name), cgroup: rec.cgroup(h), env: rec.Env, groups: s.groups, lan: s.lan,
+			hostRecord: h, paths: hostPaths(s.dir, h.Name), cgroup: rec.cgroup(h), weight: rec.weight(h),
+			env: rec.Env, groups: s.groups, lan: s.lan,
 		})
 	}
 }

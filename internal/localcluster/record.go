@@ -246,3 +246,12 @@ func readRecord(dir string) (*record, error) {
 	}
 	return &r, nil
 }
+
+// weight lets a server have as much of a busy machine as the agents that it serves.
+func (r *record) weight(h hostRecord) int {
+	if h.Role != RoleServer {
+		return 1
+	}
+	servers := len(r.servers())
+	return max(1, (len(r.Hosts)-servers)/servers)
+}

@@ -362,3 +362,21 @@ func podPID(t *testing.T, s *localcluster.Cluster, agent string) int {
 	})
 	return pid
 }
+
+func TestAServerWeighsAsMuchAsItsAgents(t *testing.T) {
+	o := options()
+	o.Agents = 3
+	up(t, o)
+	weight := func(host string) (n int) {
+		for _, file := range []string{"/sys/fs/cgroup/cpu/holt/%s/%s/cpu.shares", "/sys/fs/cgroup/holt/%s/%s/cpu.weight"} {
+			if text, err := os.ReadFile(fmt.Sprintf(file, o.Name, host)); err == nil {
+				_, err = fmt.Sscan(string(text), &n)
+				testkit.Must(t, err)
+			}
+		}
+		return n
+	}
+	if server, agent := weight("server-1"), weight("agent-1"); agent == 0 || server != 3*agent {
+		t.Errorf("the server weighs %d, and an agent %d", server, agent)
+	}
+}
