@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -26,17 +27,18 @@ const (
 	agentsForEnv = "HOLT_AGENTS_FOR"
 )
 
-const podsOnEachNode = `apiVersion: apps/v1
-kind: DaemonSet
-metadata: {name: web}
+// podsAtOnce is how many nodes start their pods together. All hosts share the processors of one machine.
+const podsAtOnce = 4
+
+const podOnNode = `---
+apiVersion: v1
+kind: Pod
+metadata: {name: web-%s, labels: {app: web}}
 spec:
-  selector: {matchLabels: {app: web}}
-  template:
-    metadata: {labels: {app: web}}
-    spec:
-      containers:
-      - {name: web, image: "holt.local/whoami:1"}
-      - {name: client, image: "holt.local/toolbox:1", args: [sleep]}
+  nodeName: %[1]s
+  containers:
+  - {name: web, image: "holt.local/whoami:1"}
+  - {name: client, image: "holt.local/toolbox:1", args: [sleep]}
 `
 
 // TestManyAgents runs real agents: all get Ready, their pods talk, no node is falsely lost, and a killed host is noticed.
@@ -62,9 +64,16 @@ func TestManyAgents(t *testing.T) {
 
 	testkit.Must(t, c.NewNamespace(within(t, bound), "net"))
 	n := networkNode{cluster: c}
-	n.apply(t, podsOnEachNode)
-	pods, err := c.AwaitPods(within(t, patience), "net", "app=web", agents, nil)
-	testkit.Must(t, err)
+	var pods []corev1.Pod
+	for hosts := range slices.Chunk(c.Agents(), podsAtOnce) {
+		manifest := ""
+		for _, h := range hosts {
+			manifest += fmt.Sprintf(podOnNode, h.Name)
+		}
+		n.apply(t, "%s", manifest)
+		pods, err = c.AwaitPods(within(t, patience), "net", "app=web", len(pods)+len(hosts), nil)
+		testkit.Must(t, err)
+	}
 	talk := func(pods []corev1.Pod) {
 		t.Helper()
 		for i, from := range pods {
@@ -75,6 +84,9 @@ func TestManyAgents(t *testing.T) {
 	talk(pods)
 	t.Logf("each node's pod has reached the next node's pod after %s", time.Since(began).Round(time.Second))
 
+	for len(lost) > 0 {
+		t.Errorf("node %s was falsely lost while the pods started", <-lost)
+	}
 	select {
 	case node := <-lost:
 		t.Fatalf("node %s is falsely lost", node)

@@ -27,11 +27,12 @@ const (
 	probeInterval    = 500 * time.Millisecond
 	probeTimeout     = 250 * time.Millisecond
 	suspicionMult    = 4
-	gossipInterval   = 100 * time.Millisecond
 	pushPullInterval = 10 * time.Second
 	rejoinInterval   = 2 * time.Second
 	joinTimeout      = 2 * time.Second
 	answerTimeout    = time.Second
+	// gossipInterval bounds what a storm of suspicions costs each member. On starved machines, that cost causes further suspicions.
+	gossipInterval = 250 * time.Millisecond
 	// maxJoins is how many members are joined at once.
 	maxJoins = 16
 	// reclaimAfter lets a restarted member come back with another address.
