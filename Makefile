@@ -36,7 +36,7 @@ KUBECTL    := bin/kubectl --kubeconfig $(KUBECONFIG)
 # What the shim needs to build: a C compiler, a static libc and libseccomp.
 BUILD_PACKAGES := gcc libc6-dev libseccomp-dev pkg-config
 # What the tests look at the machine with. Holt itself executes none of it.
-TEST_PACKAGES  := iproute2 nftables iptables procps e2fsprogs dbus-daemon curl minisign
+TEST_PACKAGES  := iproute2 nftables iptables procps e2fsprogs xfsprogs dbus-daemon curl minisign
 
 # $(call install,PACKAGES): asks apt only for what is missing, so that a machine without a network can build again.
 define install
