@@ -84,6 +84,7 @@ func (n *Nodes) report(c *work.Client) error {
 			if runs {
 				request = p.run()
 			}
+			request.Node = p.Spec.NodeName
 			if _, err := c.Do(n.ctx, request); err != nil {
 				return err
 			}

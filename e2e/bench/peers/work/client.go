@@ -25,6 +25,8 @@ type Request struct {
 	// Accept is the type of the answer; empty is JSON. Type is that of Body.
 	Accept, Type string
 	Body         []byte
+	// Node, unless empty, is the node that the request impersonates.
+	Node string
 }
 
 // Client sends requests to one server.
@@ -55,6 +57,9 @@ func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, error) {
 	header := http.Header{"Accept": {JSON}, "User-Agent": {"bench"}}
 	if r.Accept != "" {
 		header["Accept"][0] = r.Accept
+	}
+	if r.Node != "" {
+		header["Impersonate-User"], header["Impersonate-Group"] = []string{"system:node:" + r.Node}, []string{"system:nodes"}
 	}
 	req := &http.Request{Method: r.Method, URL: &u, Host: u.Host, Header: header}
 	if r.Body != nil {
