@@ -64,6 +64,7 @@ func (l Limits) withDefaults() Limits {
 type bounds struct {
 	reads, writes   lane
 	bodies, streams *quota
+	reports         reportPacer
 }
 
 // lane holds the two gates of reads or of writes. system is for nodes, servers and leader election, and all for other
@@ -72,7 +73,7 @@ type lane struct{ all, system *fairness.Gate }
 
 func newBounds(l Limits) bounds {
 	return bounds{reads: l.lane(l.Reads), writes: l.lane(l.Writes), bodies: halves(l.BodyBytes),
-		streams: newQuota(math.MaxInt64, maxStreams)}
+		streams: newQuota(math.MaxInt64, maxStreams), reports: newReportPacer()}
 }
 
 func (l Limits) lane(seats int64) lane {

@@ -185,8 +185,10 @@ func (s *Server) resource(w *responseWriter, r *request, forwarded bool) {
 	case r.isReview():
 		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.reviews.serve(w, r) })
 	case r.info.write() && forwarded:
+		s.bounds.reports.wait(r)
 		s.forwarder.serve(w, r, true)
 	case r.info.write():
+		s.bounds.reports.wait(r) // without a seat, which a Lease may need
 		s.within(s.bounds.writes, w, r.http, r.user, r.info, func() { s.forwarder.serve(w, r, false) })
 	default:
 		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.read(w, r) })

@@ -12,7 +12,7 @@ import (
 const (
 	// sendersPerCore is how many watches of a resource send at a time. A send waits for its connection's goroutines, so one
 	// would leave the core idle.
-	sendersPerCore = 4
+	sendersPerCore = 2
 	// maxTurn is how long an agent that does not read keeps the others waiting.
 	maxTurn = 20 * time.Millisecond
 )
