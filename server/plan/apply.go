@@ -24,6 +24,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/diff"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/storage"
 )
@@ -76,8 +77,8 @@ func (a *applier) apply(ctx context.Context, raw []byte) Object {
 	secret := k.StoredAs() == "secrets"
 	before, after, err := a.write(ctx, k, &u, &o)
 	if err == nil && before != nil {
-		o.Fields, err = changedFields(before, after, secret)
-		a.spend(len(o.Fields) * maxPath)
+		o.Fields, err = diff.Fields(before, after, secret)
+		a.spend(len(o.Fields) * diff.MaxPath)
 	}
 	switch {
 	case err != nil && secret:

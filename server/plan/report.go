@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/holt-project/holt/server/diff"
 )
 
 // Request asks for a plan.
@@ -50,20 +52,13 @@ type Report struct {
 
 // Object is the result for one object.
 type Object struct {
-	Kind      string   `json:"kind"`
-	Namespace string   `json:"namespace,omitempty"`
-	Name      string   `json:"name"`
-	Action    Action   `json:"action"`
-	Fields    []Field  `json:"fields,omitempty"`
-	Reason    string   `json:"reason,omitempty"`
-	Warnings  []string `json:"warnings,omitempty"`
-}
-
-// Field is a changed field. From is nil for a new field, and To for a removed field.
-type Field struct {
-	Path string `json:"path"`
-	From any    `json:"from,omitempty"`
-	To   any    `json:"to,omitempty"`
+	Kind      string       `json:"kind"`
+	Namespace string       `json:"namespace,omitempty"`
+	Name      string       `json:"name"`
+	Action    Action       `json:"action"`
+	Fields    []diff.Field `json:"fields,omitempty"`
+	Reason    string       `json:"reason,omitempty"`
+	Warnings  []string     `json:"warnings,omitempty"`
 }
 
 // Pod is the result for one pod. A name that is yet to be generated ends with a star.

@@ -1,4 +1,4 @@
-package plan
+package diff
 
 import (
 	"fmt"
@@ -7,7 +7,7 @@ import (
 )
 
 func TestChangedFields(t *testing.T) {
-	long := strings.Repeat("k", maxPath)
+	long := strings.Repeat("k", MaxPath)
 	for _, c := range []struct{ before, after, want string }{
 		{`{"metadata":{}}`, `{"metadata":{"generation":2,"annotations":{"kubectl.kubernetes.io/last-applied-configuration":"x"}}}`, "[]"},
 		{`{"a":[{"name":"x","v":1}]}`, `{"a":[{"name":"x","v":0}]}`, "[{a[x].v 1 0}]"},
@@ -15,7 +15,7 @@ func TestChangedFields(t *testing.T) {
 		{`{"a.b":[1]}`, `{"emptyDir":{}}`, `[{emptyDir <nil> map[]} {["a.b"] [1] <nil>}]`},
 		{`{}`, `{"` + long + `":{"a":1,"b":2}}`, "[{" + long + " <nil> map[a:1 b:2]}]"},
 	} {
-		if got, err := changedFields([]byte(c.before), []byte(c.after), false); err != nil || fmt.Sprint(got) != c.want {
+		if got, err := Fields([]byte(c.before), []byte(c.after), false); err != nil || fmt.Sprint(got) != c.want {
 			t.Errorf("%s to %s: %v, %v", c.before, c.after, got, err)
 		}
 	}

@@ -1,4 +1,4 @@
-package plan
+package diff
 
 import (
 	"errors"
@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/json"
 )
@@ -18,12 +17,19 @@ const (
 	// hidden stands for a value of a Secret.
 	hidden = "(hidden)"
 	// Beyond these bounds a map or list counts as one field, because each of its fields would repeat the path.
-	maxPath   = 256
+	MaxPath   = 256
 	maxFields = 1000
 )
 
-// changedFields compares two versions of an object, without the fields that every write changes.
-func changedFields(before, after []byte, secret bool) ([]Field, error) {
+// Field is a changed field. From is nil for a new field, and To for a removed field.
+type Field struct {
+	Path string `json:"path"`
+	From any    `json:"from,omitempty"`
+	To   any    `json:"to,omitempty"`
+}
+
+// Fields compares two versions of an object in JSON, without the fields that every write changes. secret hides all values.
+func Fields(before, after []byte, secret bool) ([]Field, error) {
 	var from, to map[string]any
 	if err := errors.Join(json.Unmarshal(before, &from), json.Unmarshal(after, &to)); err != nil {
 		return nil, err
@@ -56,7 +62,7 @@ func compare(fields []Field, path string, from, to any) []Field {
 	old, oldOK := children(from)
 	next, nextOK := children(to)
 	found := len(fields)
-	if oldOK && nextOK && (path == "" || len(path) < maxPath && found+len(old)+len(next) < maxFields) {
+	if oldOK && nextOK && (path == "" || len(path) < MaxPath && found+len(old)+len(next) < maxFields) {
 		steps := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(next))
 		slices.Sort(steps)
 		for _, step := range slices.Compact(steps) {
@@ -94,18 +100,4 @@ func children(v any) (map[string]any, bool) {
 		return nil, false
 	}
 	return parts, true
-}
-
-// withoutValues words the refusal of a Secret. The messages of decoders and patches may quote the whole object.
-func withoutValues(err error) string {
-	if apierrors.IsForbidden(err) || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
-		return err.Error()
-	}
-	text := "the Secret is invalid, or admission refuses it"
-	if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Details != nil {
-		for _, cause := range status.ErrStatus.Details.Causes {
-			text += fmt.Sprintf(" (%s: %s)", cause.Field, cause.Type)
-		}
-	}
-	return text + ": kubectl apply --dry-run=server shows the message, which may quote values"
 }

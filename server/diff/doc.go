@@ -1,0 +1,3 @@
+// Package diff lists the fields in which two versions of an object differ.
+// holt plan, holt history and the console all show its result.
+package diff

@@ -1,0 +1,22 @@
+package plan
+
+import (
+	"errors"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+)
+
+// withoutValues words the refusal of a Secret. The messages of decoders and patches may quote the whole object.
+func withoutValues(err error) string {
+	if apierrors.IsForbidden(err) || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+		return err.Error()
+	}
+	text := "the Secret is invalid, or admission refuses it"
+	if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Details != nil {
+		for _, cause := range status.ErrStatus.Details.Causes {
+			text += fmt.Sprintf(" (%s: %s)", cause.Field, cause.Type)
+		}
+	}
+	return text + ": kubectl apply --dry-run=server shows the message, which may quote values"
+}
