@@ -39,8 +39,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, "" // the handler checks the connection's certificate
 	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
 		return true, "" // the feed is empty for a node that serves no sites
-	case !a.ResourceRequest && (a.Path == "/holt/v1/plan" && a.Verb == "post" || a.Path == "/holt/v1/diagnosis" && a.Verb == "get"):
-		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), "" // the handlers authorize each object
+	case !a.ResourceRequest && authorizesItself(a.Verb, a.Path):
+		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), ""
 	case !a.ResourceRequest && a.Path == "/holt/v1/overview" && a.Verb == "get": // the report quotes objects of many kinds
 		if allowed, _ = z.Authorize(ctx, Attributes{User: a.User, ResourceRequest: true, Verb: "list", Group: "*", Resource: "*"}); !allowed {
 			reason = "holt status needs the right to list all resources, as in the role cluster-admin"
@@ -82,6 +82,12 @@ func asksForProtected(a Attributes) bool {
 // ownPaths begin what Holt serves beside Kubernetes' API: keys, snapshots, members. A rule for all URLs, which monitoring
 // often has, does not open them.
 const ownPaths = "/holt/"
+
+// authorizesItself reports whether the path's handler authorizes each object. Such a path is open to every known user.
+func authorizesItself(verb, path string) bool {
+	return path == "/holt/v1/plan" && verb == "post" || strings.HasPrefix(path, "/holt/v1/console/") ||
+		verb == "get" && (path == "/holt/v1/diagnosis" || strings.HasPrefix(path, "/holt/v1/history/"))
+}
 
 // public paths are open to everybody, with or without a certificate: joining is guarded by its token.
 func public(verb, path string) bool {

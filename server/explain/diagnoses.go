@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/fairness"
 	"github.com/holt-project/holt/server/raftlog"
@@ -76,7 +77,7 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	if err := h.state.Linearize(ctx); err != nil {
 		return failure(apierrors.NewServiceUnavailable(err.Error()))
 	}
-	may, resource := h.rightsOf(ctx, user), diagnosis.GroupResource(key.Resource)
+	may, resource := rights.Of(ctx, h.authz, user), diagnosis.GroupResource(key.Resource)
 	if !may("get", key) {
 		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs the right to get it, which the user %q lacks", user.Name)))
 	}
@@ -88,23 +89,4 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	connecting, stop := context.WithTimeout(ctx, connectTimeout)
 	defer stop()
 	return http.StatusOK, (&diagnosis.Examiner{Config: h.cfg, View: v, Now: time.Now(), May: may}).Examine(connecting, o)
-}
-
-// rightsOf returns diagnosis.Examiner's May, which asks the authorizer once for each question.
-func (h *Diagnoses) rightsOf(ctx context.Context, user auth.User) func(string, fsm.Key) bool {
-	type question struct {
-		verb string
-		key  fsm.Key
-	}
-	answers := map[question]bool{}
-	return func(verb string, key fsm.Key) bool {
-		allowed, asked := answers[question{verb, key}]
-		if !asked {
-			r := diagnosis.GroupResource(key.Resource)
-			allowed, _ = h.authz.Authorize(ctx, auth.Attributes{User: user, ResourceRequest: true, Verb: verb, Group: r.Group, Version: "v1",
-				Resource: r.Resource, Namespace: key.Namespace, Name: key.Name})
-			answers[question{verb, key}] = allowed
-		}
-		return allowed
-	}
 }
