@@ -1,0 +1,56 @@
+package jsonstream
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/gorilla/websocket"
+)
+
+// Protocol is the subprotocol of the WebSocket.
+const Protocol = "json.holt.dev"
+
+// writeTimeout ends the stream of a client that does not read.
+const writeTimeout = 30 * time.Second
+
+// Send sends one message, which has no line break.
+type Send func(message []byte) error
+
+// Serve answers the request with the messages that run sends. run's context ends when the client leaves.
+// A WebSocket from a page of another origin is refused.
+func Serve(w http.ResponseWriter, r *http.Request, run func(context.Context, Send)) {
+	if websocket.IsWebSocketUpgrade(r) {
+		serveWebSocket(w, r, run)
+		return
+	}
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	control := http.NewResponseController(w)
+	run(r.Context(), func(message []byte) error {
+		_ = control.SetWriteDeadline(time.Now().Add(writeTimeout)) // fails only on a closed connection
+		_, err := w.Write(append(message[:len(message):len(message)], '\n'))
+		err = errors.Join(err, control.Flush())
+		_ = control.SetWriteDeadline(time.Time{}) // in HTTP/2, a deadline also ends a stream that does not write
+		return err
+	})
+}
+
+func serveWebSocket(w http.ResponseWriter, r *http.Request, run func(context.Context, Send)) {
+	upgrader := websocket.Upgrader{Subprotocols: []string{Protocol}, HandshakeTimeout: writeTimeout}
+	conn, err := upgrader.Upgrade(w, r, nil)
+	if err != nil {
+		return // the client has its answer
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() }) // ends the read, and a write that waits
+	go func() {
+		defer cancel()
+		_, _, _ = conn.NextReader() // answers pings, and returns at the end; a client sends no messages
+	}()
+	run(ctx, func(message []byte) error {
+		return errors.Join(conn.SetWriteDeadline(time.Now().Add(writeTimeout)), conn.WriteMessage(websocket.TextMessage, message))
+	})
+	_ = conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(time.Second))
+}
