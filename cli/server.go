@@ -20,7 +20,7 @@ func newServer() *cobra.Command {
 	var n nodeFlags
 	var agentConfig string
 	var balancers balancerFlags
-	var withAgent, sites bool
+	var withAgent, sites, history bool
 	cmd := &cobra.Command{
 		Use:   "server",
 		Short: "Run a server: a member of the cluster's Raft group that serves the API",
@@ -42,7 +42,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 				return err
 			}
 			c.Join, c.GossipPort, c.Log, c.Ready = n.join, n.gossipPort, n.logger(cmd), n.markReady
-			c.Version, c.NoSites = version, !sites
+			c.Version, c.NoSites, c.NoHistory = version, !sites, !history
 			if err := balancers.apply(&c); err != nil {
 				return err
 			}
@@ -70,6 +70,7 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	n.add(cmd, "bind", "address at which clients and other nodes reach this server")
 	f := cmd.Flags()
 	f.BoolVar(&withAgent, "agent", false, "run an agent too, with the server's name and address")
+	f.BoolVar(&history, "history", true, "keep a week of changes, a day of metrics, and a day of deleted pods' logs")
 	f.BoolVar(&sites, "sites", true, "serve Ingresses and Gateways on the nodes; the same on all servers")
 	f.StringVar(&agentConfig, "agent-config", "", "YAML file whose keys are flags of holt agent, for the agent of --agent")
 	f.TextVar(&c.VirtualIP, "virtual-ip", netip.Addr{}, "unused `address` in the servers' network at which a live server always answers")

@@ -72,6 +72,8 @@ type Config struct {
 
 	// NoSites turns the built-in Ingresses, Gateways and ACME off. The servers should agree on it.
 	NoSites bool
+	// NoHistory makes the server keep no changes and no metrics, and serve no logs of deleted pods.
+	NoHistory bool
 	// NoControllers turns the scheduler and all controllers off, for a restore drill. It has no flag.
 	NoControllers bool
 
