@@ -109,25 +109,11 @@ func (r *Report) Print(out io.Writer) error {
 
 func (o Object) print(w io.Writer, action string) {
 	fmt.Fprintf(w, "%-9s %s %s\n", action, o.Kind, strings.TrimPrefix(o.Namespace+"/"+o.Name, "/"))
-	for _, f := range o.Fields {
-		fmt.Fprintf(w, "    %s: %s -> %s\n", f.Path, shortValue(f.From), shortValue(f.To))
-	}
+	diff.Print(w, o.Fields)
 	if o.Reason != "" {
 		fmt.Fprintf(w, "    %s\n", o.Reason)
 	}
 	for _, warning := range o.Warnings {
 		fmt.Fprintf(w, "    warning: %s\n", warning)
 	}
-}
-
-func shortValue(v any) string {
-	const limit = 200
-	if v == nil {
-		return "(unset)"
-	}
-	text, _ := json.Marshal(v) // it was decoded from JSON
-	if len(text) > limit {
-		return strings.ToValidUTF8(string(text[:limit]), "") + "... (see -o json)"
-	}
-	return string(text)
 }

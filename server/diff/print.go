@@ -1,0 +1,83 @@
+package diff
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"unicode"
+)
+
+// Print writes one indented line for each field. The lines cannot control a terminal.
+func Print(w io.Writer, fields []Field) {
+	const limit = 200
+	for _, f := range fields {
+		f, cut := f.Shortened(limit)
+		line := fmt.Sprintf("    %s: %s -> %s", f.Path, Text(f.From), Text(f.To))
+		if cut {
+			line += " (see -o json)"
+		}
+		fmt.Fprintln(w, Printable(line))
+	}
+}
+
+// Text returns a value of a Field as JSON, or "(unset)".
+func Text(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return "(unset)"
+	case fragment:
+		return string(v)
+	}
+	text, _ := json.Marshal(v) // it was decoded from JSON
+	return string(text)
+}
+
+// Printable replaces each character that is not printable, including tabs and line ends.
+func Printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return unicode.ReplacementChar
+	}, text)
+}
+
+// fragment is a part of a value's JSON.
+type fragment string
+
+// Shortened replaces each value above limit bytes with a text: its part around the first difference. Ellipses mark the cuts.
+func (f Field) Shortened(limit int) (short Field, cut bool) {
+	from, to := Plain(f.From), Plain(f.To)
+	same := 0
+	for same < min(len(from), len(to)) && from[same] == to[same] {
+		same++
+	}
+	start := max(0, same-limit/4)
+	return Field{f.Path, excerpt(f.From, from, start, limit), excerpt(f.To, to, start, limit)}, max(len(from), len(to)) > limit
+}
+
+// Plain is Text, but returns a string without quotes.
+func Plain(v any) string {
+	if text, ok := v.(string); ok {
+		return text
+	}
+	return Text(v)
+}
+
+func excerpt(v any, text string, start, limit int) any {
+	if len(text) <= limit {
+		return v
+	}
+	part := strings.ToValidUTF8(text[start:min(start+limit, len(text))], "")
+	if start > 0 {
+		part = "…" + part
+	}
+	if start+limit < len(text) {
+		part += "…"
+	}
+	if _, ok := v.(string); ok {
+		return part
+	}
+	return fragment(part)
+}
