@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -91,6 +92,37 @@ func TestAPlanCallsWebhooksAsADryRunAndWritesNothing(t *testing.T) {
 	}
 	if err := cl.Get(t.Context(), namespaces, "", "new", &corev1.Namespace{}); !apierrors.IsNotFound(err) {
 		t.Errorf("the plan's namespace: %v", err)
+	}
+}
+
+func TestAPlanOfAnEdit(t *testing.T) {
+	t.Parallel()
+	c := config(t, "s1")
+	run(t, c)
+	cl := api(t, c)
+	allSucceed(t, cl.Create(t.Context(), configMaps, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "edited"},
+		Data: map[string]string{"a": "one", "b": "two", "meanwhile": "stays"}}))
+	const before = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: edited\n  resourceVersion: '1'\ndata:\n  a: one\n  b: two\n"
+	for _, c := range []struct{ old, new, want, patch string }{
+		{"one", "three", "change [{data.a one three}]", `{"data":{"a":"three"}}`},
+		{"  b: two\n", "", "change [{data.b two <nil>}]", `{"data":{"b":null}}`},
+		{"\n", " # a comment\r\n", "unchanged", ""},
+		{"edited", "other", "must keep", ""},
+		{before, "", "must keep", ""},
+		{"\ndata", "\ndate", `unknown field "date"`, ""},
+		{"  b:", "  a:", "line 8", ""},
+		{"  b:", "\tb:", "tab", ""},
+		{"two\n", "two\n---\nkind: Pod\n", "second document", ""},
+	} {
+		var r plan.Report
+		edit := &plan.Edit{Before: before, After: strings.ReplaceAll(before, c.old, c.new)}
+		eventually(t, func() bool {
+			return cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: plan.Request{Edit: edit}}, &r) == nil
+		})
+		o := r.Objects[0]
+		if got := fmt.Sprintln(o.Action, o.Fields, o.Reason); !strings.Contains(got, c.want) || cmp.Or(o.Patch, &plan.Patch{}).Body != c.patch {
+			t.Errorf("%q to %q: %s, patch %v", c.old, c.new, got, o.Patch)
+		}
 	}
 }
 

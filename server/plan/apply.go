@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"net/http"
 	"net/url"
 	"strings"
@@ -51,7 +52,24 @@ func newApplier(p Parts, log *Log, user auth.User, req Request) (*applier, error
 	return &applier{handler, p.Kinds, req, log.spend}, err
 }
 
-func (a *applier) apply(ctx context.Context, raw []byte) Object {
+// results applies the request's objects one by one, and then its edit.
+func (a *applier) results(ctx context.Context) iter.Seq[Object] {
+	return func(yield func(Object) bool) {
+		for _, raw := range a.request.Objects {
+			if !yield(a.apply(ctx, raw, a.write)) {
+				return
+			}
+		}
+		if a.request.Edit != nil {
+			yield(a.edit(ctx, *a.request.Edit))
+		}
+	}
+}
+
+// A writeFunc returns the object as the user reads it before and after the write. before is nil for a new object.
+type writeFunc func(context.Context, *kinds.Kind, *unstructured.Unstructured, *Object) (before, after []byte, err error)
+
+func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) Object {
 	var u unstructured.Unstructured
 	if len(raw) > maxManifest || u.UnmarshalJSON(raw) != nil {
 		return Object{Action: Refused, Reason: "a manifest must have an apiVersion and a kind, and at most 3 MiB"}
@@ -75,7 +93,7 @@ func (a *applier) apply(ctx context.Context, raw []byte) Object {
 		return o
 	}
 	secret := k.StoredAs() == "secrets"
-	before, after, err := a.write(ctx, k, &u, &o)
+	before, after, err := write(ctx, k, &u, &o)
 	if err == nil && before != nil {
 		o.Fields, err = diff.Fields(before, after, secret)
 		a.spend(len(o.Fields) * diff.MaxPath)
@@ -90,23 +108,19 @@ func (a *applier) apply(ctx context.Context, raw []byte) Object {
 	case len(o.Fields) > 0:
 		o.Action = Change
 	default:
-		o.Action = Unchanged
+		o.Action, o.Patch = Unchanged, nil
 	}
 	return o
 }
 
-// write returns the object as the user reads it before and after the apply. before is nil for a new object.
+// write is the writeFunc of kubectl apply.
 func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *Object) (before, after []byte, err error) {
 	collection := client.Path(k.GVR(), o.Namespace, "", "")
 	at := url.URL{Path: collection + "/" + o.Name}
 	if before, err = a.send(ctx, http.MethodGet, at, "", nil, o); err != nil && !apierrors.IsNotFound(err) {
 		return nil, nil, err
 	}
-	query := url.Values{"fieldManager": {"kubectl-client-side-apply"}, "fieldValidation": {metav1.FieldValidationStrict}}
-	if k.GVK.Group == registrationv1.GroupName && strings.HasSuffix(k.Resource, "webhookconfigurations") {
-		query.Set("dryRun", metav1.DryRunAll)
-		o.Warnings = append(o.Warnings, "the plan calls webhooks only as the cluster has them now")
-	}
+	query := writeOptions(k, "kubectl-client-side-apply", o)
 	method, contentType, body := http.MethodPatch, types.ApplyYAMLPatchType, []byte(nil)
 	switch {
 	case a.request.ServerSide:
@@ -126,6 +140,16 @@ func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unst
 	at.RawQuery = query.Encode()
 	after, err = a.send(ctx, method, at, string(contentType), body, o)
 	return before, after, err
+}
+
+// writeOptions keeps a webhook configuration out of the fork, and says so in o.
+func writeOptions(k *kinds.Kind, manager string, o *Object) url.Values {
+	query := url.Values{"fieldManager": {manager}, "fieldValidation": {metav1.FieldValidationStrict}}
+	if k.GVK.Group == registrationv1.GroupName && strings.HasSuffix(k.Resource, "webhookconfigurations") {
+		query.Set("dryRun", metav1.DryRunAll)
+		o.Warnings = append(o.Warnings, "the plan calls webhooks only as the cluster has them now")
+	}
+	return query
 }
 
 // withLastApplied encodes the manifest with the annotation in which kubectl remembers it.
@@ -154,7 +178,11 @@ func threeWayPatch(k *kinds.Kind, u *unstructured.Unstructured, current []byte) 
 	if err := errors.Join(err, json.Unmarshal(current, &stored)); err != nil {
 		return "", nil, err
 	}
-	original := []byte(stored.Annotations[corev1.LastAppliedConfigAnnotation])
+	return patchOf(k, []byte(stored.Annotations[corev1.LastAppliedConfigAnnotation]), modified, current)
+}
+
+// patchOf returns the patch from current to modified. It removes only the fields that original has.
+func patchOf(k *kinds.Kind, original, modified, current []byte) (types.PatchType, []byte, error) {
 	if k.Custom != nil || k.StoredAs() == kinds.Definitions {
 		patch, err := jsonmergepatch.CreateThreeWayJSONMergePatch(original, modified, current)
 		return types.MergePatchType, patch, err

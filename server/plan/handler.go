@@ -131,8 +131,7 @@ func (h *Handler) plan(ctx context.Context, req Request, user auth.User) (*Repor
 		return nil, err
 	}
 	report := &Report{Revision: before.Revision(), Objects: []Object{}, Pods: []Pod{}}
-	for _, raw := range req.Objects {
-		o := client.apply(ctx, raw)
+	for o := range client.results(ctx) {
 		if ctx.Err() != nil {
 			break
 		}

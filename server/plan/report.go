@@ -22,6 +22,8 @@ type Request struct {
 	// ServerSide and ForceConflicts are the flags of kubectl apply.
 	ServerSide     bool `json:"serverSide,omitempty"`
 	ForceConflicts bool `json:"forceConflicts,omitempty"`
+	// Edit comes from the console's editor.
+	Edit *Edit `json:"edit,omitempty"`
 }
 
 // Action is what would happen to an object.
@@ -59,6 +61,8 @@ type Object struct {
 	Fields    []diff.Field `json:"fields,omitempty"`
 	Reason    string       `json:"reason,omitempty"`
 	Warnings  []string     `json:"warnings,omitempty"`
+	// Patch is set for an Edit that would change the object.
+	Patch *Patch `json:"patch,omitempty"`
 }
 
 // Pod is the result for one pod. A name that is yet to be generated ends with a star.
