@@ -2,11 +2,10 @@ package auth
 
 import (
 	"context"
-	"encoding/base64"
 	"net/http"
-	"strings"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/bearer"
 )
 
 // Tokens tells whose a bearer token is. An error refuses it.
@@ -33,39 +32,9 @@ func (a Requests) Authenticate(r *http.Request) (User, error) {
 			return User{}, err
 		}
 	}
-	token, ok := bearer(r.Header.Get("Authorization"))
-	if offered := takeWebSocketToken(r.Header); !ok && offered != "" {
-		token, ok = offered, true
-	}
-	if err != nil || user.Name != Anonymous || !ok {
+	token := bearer.Token(r.Header)
+	if err != nil || user.Name != Anonymous || token == "" {
 		return user, err
 	}
 	return a.Tokens.User(r.Context(), token)
-}
-
-// bearer reads the header of a request that carries a token.
-func bearer(header string) (token string, ok bool) {
-	scheme, token, _ := strings.Cut(strings.TrimSpace(header), " ")
-	token = strings.TrimSpace(token)
-	return token, strings.EqualFold(scheme, "Bearer") && token != ""
-}
-
-// takeWebSocketToken returns the token that a client offers as a subprotocol, because browsers cannot set headers on a
-// WebSocket. It removes that subprotocol, so the token is never echoed or passed on to a node or a pod.
-func takeWebSocketToken(h http.Header) (token string) {
-	const header, prefix = "Sec-Websocket-Protocol", "base64url.bearer.authorization.k8s.io."
-	offered := strings.Join(h[header], ",")
-	if !strings.Contains(offered, prefix) {
-		return ""
-	}
-	var others []string
-	for protocol := range strings.SplitSeq(offered, ",") {
-		if text, found := strings.CutPrefix(strings.TrimSpace(protocol), prefix); !found {
-			others = append(others, text)
-		} else if decoded, err := base64.RawURLEncoding.DecodeString(text); err == nil {
-			token = string(decoded)
-		}
-	}
-	h.Set(header, strings.Join(others, ", "))
-	return token
 }
