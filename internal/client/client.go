@@ -38,8 +38,10 @@ type Client struct {
 	stay  context.Context
 	leave context.CancelFunc
 
-	http  *http.Client
-	agent string
+	http *http.Client
+	// upgrades speaks only HTTP/1.1, which WebSockets need. It is nil in a client of NewFollowing.
+	upgrades *http.Client
+	agent    string
 }
 
 // Login supplies the credentials that travel in headers.
@@ -57,7 +59,11 @@ func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
 
 // NewPatient is like New, but the client waits at least patience for a silent server.
 func NewPatient(servers []string, tls *tls.Config, userAgent string, patience time.Duration) (*Client, error) {
-	return newClient(servers, NewTransport(tls, patience), userAgent)
+	c, err := newClient(servers, NewTransport(tls, patience), userAgent)
+	if err == nil {
+		c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, patience), CheckRedirect: noRedirect}
+	}
+	return c, err
 }
 
 // NewFollowing is like New, for a TLS configuration that changes. See Follow.
@@ -164,12 +170,14 @@ type Request struct {
 	Body any
 	// ContentType is the body's; empty means application/json.
 	ContentType string
+	// Header has further headers, which replace the client's own. It may ask for an upgrade to a WebSocket.
+	Header http.Header
 }
 
 // Do carries out a request and decodes the JSON answer into out, unless out is nil. An answer other than 2xx is an
 // error of k8s.io/apimachinery/pkg/api/errors.
 func (c *Client) Do(ctx context.Context, r Request, out any) error {
-	resp, err := c.send(ctx, r)
+	resp, err := c.Send(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -207,15 +215,15 @@ func readAll(body io.Reader) ([]byte, error) {
 
 // Stream is Do for answers that go on. The caller closes the reader.
 func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
-	resp, err := c.send(ctx, r)
+	resp, err := c.Send(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	return resp.Body, nil
 }
 
-// send tries each server once, beginning with the one that answered last.
-func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
+// Send is Stream with the whole response. It tries each server once, beginning with the server that answered last.
+func (c *Client) Send(ctx context.Context, r Request) (*http.Response, error) {
 	body, err := encode(r.Body)
 	if err != nil {
 		return nil, err
@@ -291,19 +299,28 @@ func (c *Client) sendTo(ctx context.Context, server string, r Request, header ht
 	if r.ContentType != "" {
 		req.Header.Set("Content-Type", r.ContentType)
 	}
+	maps.Copy(req.Header, r.Header)
 	if resp, err = c.do(req); err != nil {
 		return nil, sent, err
 	}
-	if resp.StatusCode < 200 || resp.StatusCode > 299 {
+	if resp.StatusCode < 200 && !c.asksUpgrade(req) || resp.StatusCode > 299 {
 		defer resp.Body.Close()
 		return nil, true, statusError(resp)
 	}
 	return resp, true, nil
 }
 
+func (c *Client) asksUpgrade(req *http.Request) bool {
+	return c.upgrades != nil && req.Header.Get("Upgrade") != ""
+}
+
 func (c *Client) do(req *http.Request) (*http.Response, error) {
 	began, code := time.Now(), 0
-	resp, err := c.http.Do(req)
+	via := c.http
+	if c.asksUpgrade(req) {
+		via = c.upgrades
+	}
+	resp, err := via.Do(req)
 	if err == nil {
 		code = resp.StatusCode
 	}

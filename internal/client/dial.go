@@ -27,11 +27,10 @@ const (
 
 // NewTransport makes a transport whose timeouts adapt to the speed of each server. The shortest timeout is least.
 func NewTransport(config *tls.Config, least time.Duration) *http.Transport {
-	d := &dialer{tls: config, least: least, connect: (&net.Dialer{}).DialContext, peers: map[string]*peer{}}
 	return &http.Transport{
 		TLSClientConfig:   config.Clone(), // for proxies that dial by themselves
 		DialContext:       (&net.Dialer{Timeout: maxConnect}).DialContext,
-		DialTLSContext:    d.dial,
+		DialTLSContext:    newDialer(config, least).dial,
 		ForceAttemptHTTP2: true,
 		// The transport's ping timeout cannot change, so watchedConn enforces the current one.
 		HTTP2:           &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: 2 * maxReply},
@@ -39,10 +38,22 @@ func NewTransport(config *tls.Config, least time.Duration) *http.Transport {
 	}
 }
 
+// newUpgradeTransport keeps no idle connections, because HTTP/1.1 has no pings that would notice a dead server.
+func newUpgradeTransport(config *tls.Config, least time.Duration) *http.Transport {
+	d := newDialer(config, least)
+	d.noHTTP2 = true
+	return &http.Transport{DialTLSContext: d.dial, DisableKeepAlives: true}
+}
+
+func newDialer(config *tls.Config, least time.Duration) *dialer {
+	return &dialer{tls: config, least: least, connect: (&net.Dialer{}).DialContext, peers: map[string]*peer{}}
+}
+
 // dialer opens TLS connections.
 type dialer struct {
 	tls     *tls.Config // may be nil
 	least   time.Duration
+	noHTTP2 bool
 	connect func(ctx context.Context, network, address string) (net.Conn, error)
 
 	mu    sync.Mutex
@@ -93,6 +104,9 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		config = &tls.Config{}
 	}
 	config.NextProtos = []string{"h2", "http/1.1"}
+	if d.noHTTP2 {
+		config.NextProtos = []string{"http/1.1"}
+	}
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(address) // a malformed address fails to connect
 	}
