@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/cli/consolerelay"
+	"github.com/holt-project/holt/internal/client"
+)
+
+const consoleTimeout = 30 * time.Second
+
+func newConsole() *cobra.Command {
+	var (
+		kubeconfig string
+		port       uint16
+		noBrowser  bool
+	)
+	cmd := &cobra.Command{
+		Use:   "console",
+		Short: "Open the console in a browser",
+		Long: `Open the console in a browser.
+
+The command serves the console on 127.0.0.1 with the rights of your kubeconfig, until you stop it.
+It prints a link that works once, within 2 minutes. Press Enter for another link.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, _, err := connectAll(cmd.Context(), kubeconfig)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			ctx, cancel := context.WithTimeout(cmd.Context(), consoleTimeout)
+			defer cancel()
+			if _, err := c.Fetch(ctx, "/version"); err != nil {
+				return err
+			}
+			return runRelay(cmd, c, port, !noBrowser)
+		},
+	}
+	kubeconfigFlag(cmd, &kubeconfig)
+	cmd.Flags().Uint16Var(&port, "port", 0, "port on 127.0.0.1 (default: a free port)")
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the link, and open no browser")
+	return cmd
+}
+
+// runRelay prints only links on stdout, so that scripts can read them.
+func runRelay(cmd *cobra.Command, c *client.Client, port uint16, openBrowser bool) error {
+	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	if err != nil {
+		return fmt.Errorf("%w: choose another port with --port", err)
+	}
+	relay := consolerelay.New(c, l.Addr().String())
+	fmt.Fprintln(cmd.OutOrStdout(), relay.Link())
+	cmd.PrintErrln("The link works once, within 2 minutes. Press Enter for another link, and Ctrl-C to stop.")
+	signal.Ignore(syscall.SIGTTIN) // a read from the terminal must not stop a job in the background
+	go func() {
+		for lines := bufio.NewScanner(cmd.InOrStdin()); lines.Scan(); {
+			fmt.Fprintln(cmd.OutOrStdout(), relay.Link())
+		}
+	}()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(cmd.Context())
+	defer cancel()
+	if openBrowser {
+		wg.Go(func() {
+			if err := consolerelay.OpenBrowser(ctx, relay.Link()); err != nil {
+				cmd.PrintErrf("No browser was opened: %v. For a browser on another machine, run: holt console --link\n", err)
+			}
+		})
+	}
+	return relay.Serve(ctx, l)
+}

@@ -1,0 +1,82 @@
+package gate
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// Errorf returns an error that Fail answers with the code.
+func Errorf(code int, format string, args ...any) error {
+	return &apierrors.StatusError{ErrStatus: metav1.Status{Code: int32(code), Message: fmt.Sprintf(format, args...),
+		Reason: metav1.StatusReason(strings.ReplaceAll(http.StatusText(code), " ", ""))}}
+}
+
+// Fail answers with a Kubernetes Status. An error that wraps no Status gets 503.
+func Fail(w http.ResponseWriter, err error) {
+	status := apierrors.NewServiceUnavailable("").Status()
+	if known, ok := errors.AsType[*apierrors.StatusError](err); ok {
+		status = known.Status()
+	}
+	status.Kind, status.APIVersion, status.Status, status.Message = "Status", "v1", metav1.StatusFailure, err.Error()
+	Answer(w, int(status.Code), status)
+}
+
+// Answer sends JSON.
+func Answer(w http.ResponseWriter, code int, body any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_ = json.NewEncoder(w).Encode(body) // fails only if the client has left
+}
+
+// sandbox sets its headers last, because an extension API server chooses the headers of its own answers.
+type sandbox struct {
+	http.ResponseWriter
+	sent bool
+}
+
+func newSandbox(w http.ResponseWriter) *sandbox { return &sandbox{ResponseWriter: w} }
+
+func (s *sandbox) WriteHeader(code int) {
+	h := s.Header()
+	for name := range h {
+		if name == "Set-Cookie" || strings.HasPrefix(name, "Access-Control-") {
+			delete(h, name)
+		}
+	}
+	h.Set("Content-Security-Policy", "sandbox; default-src 'none'; frame-ancestors 'none'")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cache-Control", "no-store")
+	s.sent = code >= http.StatusOK
+	s.ResponseWriter.WriteHeader(code)
+}
+
+func (s *sandbox) begin() {
+	if !s.sent {
+		s.WriteHeader(http.StatusOK)
+	}
+}
+
+func (s *sandbox) Write(p []byte) (int, error) {
+	s.begin()
+	return s.ResponseWriter.Write(p)
+}
+
+func (s *sandbox) FlushError() error {
+	s.begin()
+	return http.NewResponseController(s.ResponseWriter).Flush()
+}
+
+func (s *sandbox) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return http.NewResponseController(s.ResponseWriter).Hijack()
+}
+
+func (s *sandbox) Unwrap() http.ResponseWriter { return s.ResponseWriter }
