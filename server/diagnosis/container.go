@@ -8,6 +8,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/server/apps"
 )
 
 // A running container still counts as crashing if it has restarted so often, and its last end is so recent.
@@ -51,7 +53,7 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 	switch {
 	case waiting != nil && last != nil && (waiting.Reason == "CrashLoopBackOff" || waiting.Reason == "RunContainerError"):
 		v.fail(ending(c, "keeps ending", last), endingAdvice(c, last), logs(pod, c, last, " --previous"))
-	case waiting != nil && waiting.Reason != "PodInitializing" && waiting.Reason != "ContainerCreating":
+	case apps.CannotStart(s):
 		cause := joined(waiting.Reason, waiting.Message)
 		v.fail(joined("container "+c.Name, cause), adviceFor(waitingAdvice, cause), v.kubectl("describe"))
 	case end != nil && end.ExitCode != 0:
@@ -59,6 +61,8 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 	case end != nil, last == nil:
 	case s.RestartCount >= manyRestarts && v.Now.Sub(last.FinishedAt.Time) < recentEnd:
 		v.add(errorIf(!s.Ready), ending(c, "keeps ending", last), endingAdvice(c, last), logs(pod, c, last, " --previous"))
+	case v.Live && (waiting != nil || v.Now.Before(apps.RecoversAt(s))):
+		v.add(errorIf(!s.Ready), ending(c, "has ended", last), endingAdvice(c, last), logs(pod, c, last, " --previous"))
 	default:
 		v.note("%s; it has %d restarts", ending(c, "ended at "+last.FinishedAt.UTC().Format(time.RFC3339), last), s.RestartCount)
 	}

@@ -58,7 +58,12 @@ type Finding struct {
 	Command string `json:"command,omitempty"`
 	// Topic is set for the findings of a site itself.
 	Topic string `json:"-"`
+	// OfPods is set if a Service is correct, and only lacks ready pods.
+	OfPods bool `json:"-"`
 }
+
+// Transient reports whether the finding is a warning whose next step is to wait.
+func (f Finding) Transient() bool { return f.Severity == Warning && strings.HasPrefix(f.Next, "wait") }
 
 // Reason returns the chain and the cause as one line.
 func (f Finding) Reason() string { return joined(append(slices.Clone(f.Chain), f.Cause)...) }
@@ -107,4 +112,9 @@ type advice struct{ phrase, next string }
 // adviceFor returns the first step that fits the message. A table ends with an empty phrase.
 func adviceFor(table []advice, message string) string {
 	return table[slices.IndexFunc(table, func(a advice) bool { return strings.Contains(message, a.phrase) })].next
+}
+
+// CommandFor returns the finding's command, or else the command that examines the object.
+func (d *Diagnosis) CommandFor(f Finding) string {
+	return cmp.Or(f.Command, inNamespace("holt why "+d.Object, d.Namespace))
 }

@@ -49,6 +49,9 @@ type Examiner struct {
 	// Survey is for a caller that examines all objects. It leaves out the steps that are costly, the objects that such a
 	// caller examines anyway, and most findings about what may be intended.
 	Survey bool
+	// Live is for a caller that shows findings as they come and go. A workload that starts has no error then, and a
+	// container counts as crashing until it has recovered.
+	Live bool
 
 	// These are filled at their first use.
 	events    map[string]map[types.UID][]*corev1.Event       // by namespace
@@ -73,6 +76,7 @@ type visit struct {
 func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) Diagnosis {
 	d := Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
 	visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, seen: map[fsm.Key]bool{}}.examine(o.Value)
+	x.hideRivals(&d)
 	return d
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/kinds"
@@ -64,6 +65,9 @@ func (k Kind) Namespaced() bool { return k.Resource != nodes && k.Resource != vo
 func GroupResource(resource string) schema.GroupResource {
 	return schema.ParseGroupResource(strings.TrimPrefix(resource, kinds.CustomObjects))
 }
+
+// Label returns kind/name, as in a chain.
+func Label(key fsm.Key) string { return label(key.Resource, key.Name) }
 
 // label returns kind/name.
 func label(resource, name string) string {

@@ -55,6 +55,12 @@ func (l *Load) Add(v fsm.View, n *corev1.Node) {
 	}
 }
 
+// Of returns the requested and the allocatable amount of one of Resources.
+func (l *Load) Of(name corev1.ResourceName) (requested, allocatable float64) {
+	i := slices.Index(Resources[:], name)
+	return l.requested[i], l.allocatable[i]
+}
+
 // Percent returns the requested part of Resources[i].
 func (l *Load) Percent(i int) int {
 	if l.allocatable[i] <= 0 {

@@ -5,19 +5,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/apps"
 	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/scheduler"
 )
 
 // slowStart is how long a pod may be unready before its failing probe is an error.
-const slowStart = 5 * time.Minute
+const slowStart = apps.SlowStart
 
 var failureAdvice = []advice{
 	{"DeadlineExceeded", "raise activeDeadlineSeconds, and create the pod again"},

@@ -185,14 +185,18 @@ func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 			"set targetPort to the name or the number of a container's port", "")
 	case slices.ContainsFunc(selected, podutil.Ready):
 		if !v.refusal(v.lastEvent(s, failedCreate, "FailedToUpdateEndpointSlices")) {
-			v.fail(noEndpoint+", although a pod is ready", "wait; if this lasts, look for a lost leader or a failing webhook", "holt status")
+			v.lacksPods(noEndpoint+", although a pod is ready", "wait; if this lasts, look for a lost leader or a failing webhook", "holt status")
 		}
 	default:
-		v.fail(noEndpoint, "make one of its pods ready", "")
+		v.lacksPods(noEndpoint, "make one of its pods ready", "")
 		if !v.Survey {
 			v.pods(selected, anyFinding)
 		}
 	}
+}
+
+func (v visit) lacksPods(cause, next, command string) {
+	v.d.Add(Finding{Severity: Error, Chain: v.chain, Cause: cause, Next: next, Command: command, OfPods: true})
 }
 
 // withoutPods follows to the workloads that should have the Service's pods, or names the labels that pods have instead.
@@ -208,7 +212,7 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 		at := v.at(resource, s.Namespace, obj.GetName())
 		if found = true; ptr.Deref(replicas, 1) == 0 {
 			at.fail("is scaled to 0 replicas, so the Service "+noEndpoint, "scale it up", at.change("scale --replicas=1"))
-		} else if v.fail(cause, "make "+label(resource, obj.GetName())+" start its pods", ""); !v.Survey && at.first() {
+		} else if v.lacksPods(cause, "make "+label(resource, obj.GetName())+" start its pods", ""); !v.Survey && at.first() {
 			at.examine(obj)
 		}
 	}

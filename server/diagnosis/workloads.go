@@ -51,7 +51,7 @@ func (v visit) workload(obj metav1.Object, r replicas, all []*corev1.Pod, causes
 	case !r.complete():
 		v.warn("its pods are not all ready and updated", "wait; if this lasts, read its Events", v.kubectl("describe"))
 	}
-	if r.ready == 0 && r.desired > 0 && len(v.d.Findings) > 0 {
+	if !v.Live && r.ready == 0 && r.desired > 0 && len(v.d.Findings) > 0 {
 		v.d.Findings[0].Severity = Error
 	}
 }
