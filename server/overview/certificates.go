@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/sites/acmestate"
 	"github.com/holt-project/holt/server/sites/sitefeed"
 )
@@ -37,8 +38,8 @@ func (c cause) severity() Severity {
 	return Warning
 }
 
-// certificateSecrets returns the TLS Secrets of sites, sorted. Some may be missing.
-func certificateSecrets(in Input) []fsm.Key {
+// CertificateSecrets returns the TLS Secrets of sites, sorted. Some may be missing.
+func CertificateSecrets(in Input) []fsm.Key {
 	keys := map[fsm.Key]bool{}
 	add := func(namespace, name string) {
 		keys[fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}] = true
@@ -67,39 +68,56 @@ func certificateSecrets(in Input) []fsm.Key {
 }
 
 func checkCertificates(r *Report, in Input) {
-	_, acmeOn, err := acmestate.LoadSettings(in.View)
-	if err != nil {
+	if _, _, err := acmestate.LoadSettings(in.View); err != nil {
 		object := "secret/" + acmestate.SettingsName
 		r.add(Error, metav1.NamespaceSystem, object, "ACME is off: "+err.Error(), "kubectl edit "+object)
 	}
-	for _, key := range certificateSecrets(in) {
-		secret := sitefeed.Secret(in.View, key.Namespace, key.Name)
-		leaf, c := certificateCause(secret, in.Now)
-		if secret == nil && !acmeOn {
-			c.reason += ", and ACME is off (docs/network/certificates.md)"
+	for _, key := range CertificateSecrets(in) {
+		c := CheckCertificate(in, key)
+		if r.Certificates.add(!c.Expires.IsZero()); !c.Expires.IsZero() && (r.NextExpiry.IsZero() || c.Expires.Before(r.NextExpiry)) {
+			r.NextExpiry = c.Expires
 		}
-		if r.Certificates.add(leaf != nil); leaf != nil && (r.NextExpiry.IsZero() || leaf.NotAfter.Before(r.NextExpiry)) {
-			r.NextExpiry = leaf.NotAfter
-		}
-		name := key.Name
-		if len(validation.IsDNS1123Subdomain(name)) > 0 { // a Gateway may name anything
-			name = "INVALID-NAME"
-		}
-		c.command = "kubectl create secret tls " + name + " --cert FILE --key FILE --dry-run=client -o yaml | kubectl apply -f -"
-		stored, _ := in.View.Get(acmestate.RecordKey(key.Namespace, key.Name))
-		if record := acmestate.Decode(stored); len(record.Owners) > 0 {
-			c.command = "kubectl describe gateway/" + record.Owners[0].Name
-			if record.Owners[0].Resource == ingress.Resource {
-				c.command = "holt why ingress/" + record.Owners[0].Name
-			}
-			if condition := record.Condition; condition.Status != metav1.ConditionTrue {
-				c.reason, c.stuck = joined(c.reason, condition.Message), c.stuck && condition.Reason != acmestate.ReasonOrdering
-			}
-		}
-		if c.reason != "" {
-			r.add(c.severity(), key.Namespace, "secret/"+name, c.reason, c.command)
+		if c.Problem != nil {
+			r.addProblem(*c.Problem)
 		}
 	}
+}
+
+// Certificate is the state of a TLS Secret. Expires is zero unless the certificate is valid.
+type Certificate struct {
+	Expires time.Time
+	Problem *Problem
+}
+
+// CheckCertificate examines one of CertificateSecrets.
+func CheckCertificate(in Input, key fsm.Key) (out Certificate) {
+	secret := sitefeed.Secret(in.View, key.Namespace, key.Name)
+	leaf, c := certificateCause(secret, in.Now)
+	if leaf != nil {
+		out.Expires = leaf.NotAfter
+	} else if _, acmeOn, _ := acmestate.LoadSettings(in.View); secret == nil && !acmeOn {
+		c.reason += ", and ACME is off (docs/network/certificates.md)"
+	}
+	name := key.Name
+	if len(validation.IsDNS1123Subdomain(name)) > 0 { // a Gateway may name anything
+		name = "INVALID-NAME"
+	}
+	c.command = "kubectl create secret tls " + name + " --cert FILE --key FILE --dry-run=client -o yaml | kubectl apply -f -"
+	stored, _ := in.View.Get(acmestate.RecordKey(key.Namespace, key.Name))
+	if record := acmestate.Decode(stored); len(record.Owners) > 0 {
+		c.command = "kubectl describe gateway/" + record.Owners[0].Name
+		if record.Owners[0].Resource == ingress.Resource {
+			c.command = "holt why ingress/" + record.Owners[0].Name
+		}
+		if condition := record.Condition; condition.Status != metav1.ConditionTrue {
+			c.reason, c.stuck = joined(c.reason, condition.Message), c.stuck && condition.Reason != acmestate.ReasonOrdering
+		}
+	}
+	if c.reason != "" {
+		out.Problem = &Problem{Severity: c.severity(), Object: "secret/" + name, Namespace: key.Namespace,
+			Reason: diagnosis.OneLine(c.reason, maxReason), Command: inNamespace(c.command, key.Namespace), separate: true}
+	}
+	return out
 }
 
 // certificateCause returns the certificate if it is valid now, and what is wrong with it.

@@ -21,7 +21,7 @@ func checkNodes(r *Report, in Input) {
 	var load diagnosis.Load
 	for o := range objects(in.View, "nodes") {
 		n := o.Value.(*corev1.Node)
-		version := diagnosis.OneLine(strings.TrimPrefix(n.Status.NodeInfo.ContainerRuntimeVersion, "holt://"), 80)
+		version := NodeVersion(n)
 		if version == "" || r.NodeVersions[version] == 0 && len(r.NodeVersions) >= maxVersions {
 			version = otherVersion
 		}
@@ -46,4 +46,9 @@ func checkNodes(r *Report, in Input) {
 	if r.Nodes.Total == 0 {
 		r.add(Warning, "", "cluster", "has no node, so no pod can run", "holt agent --help")
 	}
+}
+
+// NodeVersion returns the version of the node's agent, or "".
+func NodeVersion(n *corev1.Node) string {
+	return diagnosis.OneLine(strings.TrimPrefix(n.Status.NodeInfo.ContainerRuntimeVersion, "holt://"), 80)
 }

@@ -86,7 +86,8 @@ type Problem struct {
 	// Command helps to understand or to mend the problem.
 	Command string `json:"command"`
 
-	position int // among the problems of its area and severity
+	position int  // among the problems of its area and severity
+	separate bool // see Remaining
 }
 
 // Input is what a report is made from.
@@ -108,9 +109,9 @@ type Input struct {
 func Build(ctx context.Context, in Input) *Report {
 	in.examiner = &diagnosis.Examiner{Config: in.Diagnoses, View: in.View, Now: in.Now, Survey: true}
 	r := &Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers, Problems: []Problem{}}
-	for _, check := range []func(*Report, Input){checkServers, checkNodes, checkPodRanges, checkWebhooks, checkAPIServices,
+	for _, check := range []func(*Report, Input){separately(checkServers), checkNodes, checkPodRanges, checkWebhooks, checkAPIServices,
 		checkNamespaces, checkWorkloads, checkClaims, checkLoadBalancers, checkSites, checkKeptHosts, checkCertificates,
-		checkBackups, checkKeys, checkDeletions} {
+		separately(checkBackups), checkKeys, checkDeletions} {
 		r.listed = map[Severity]int{}
 		var cancel context.CancelFunc
 		in.ctx, cancel = context.WithTimeout(ctx, connectTimeout)
@@ -121,6 +122,12 @@ func Build(ctx context.Context, in Input) *Report {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), a.position-b.position)
 	})
 	return r
+}
+
+// Remaining returns the listed problems that only Build finds. The other problems come from package diagnosis,
+// CheckCertificate and ServerProblems, which a caller can repeat more often.
+func (r *Report) Remaining() []Problem {
+	return slices.DeleteFunc(slices.Clone(r.Problems), func(p Problem) bool { return p.separate })
 }
 
 // add notes a problem. It appends the namespace to the command.
@@ -168,7 +175,7 @@ func (r *Report) examined(in Input, o *fsm.Object, withState bool) diagnosis.Dia
 
 func (r *Report) addFinding(d diagnosis.Diagnosis, f diagnosis.Finding, reason string) {
 	r.addProblem(Problem{Severity: f.Severity, Object: d.Object, Namespace: d.Namespace, Reason: reason,
-		Command: cmp.Or(f.Command, inNamespace("holt why "+d.Object, d.Namespace))})
+		Command: d.CommandFor(f), separate: true})
 }
 
 // objects yields a resource's objects that are not being deleted.

@@ -108,3 +108,22 @@ func checkBackups(r *Report, in Input) {
 		}
 	}
 }
+
+// ServerProblems returns the problems of the servers and their backups. It reads no object.
+func ServerProblems(in Input) []Problem {
+	r := &Report{listed: map[Severity]int{}}
+	checkServers(r, in)
+	checkBackups(r, in)
+	return r.Problems
+}
+
+// separately keeps the problems of a check out of Remaining.
+func separately(check func(*Report, Input)) func(*Report, Input) {
+	return func(r *Report, in Input) {
+		before := len(r.Problems)
+		check(r, in)
+		for i := before; i < len(r.Problems); i++ {
+			r.Problems[i].separate = true
+		}
+	}
+}

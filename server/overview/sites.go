@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -17,28 +18,38 @@ import (
 )
 
 func checkLoadBalancers(r *Report, in Input) {
-	for o := range objects(in.View, "services") {
-		if o.Value.(*corev1.Service).Spec.Type == corev1.ServiceTypeLoadBalancer {
-			r.LoadBalancers.add(r.examine(in, o, false))
-		}
+	for _, o := range LoadBalancers(in.View) {
+		r.LoadBalancers.add(r.examine(in, o, false))
 	}
 }
 
-// checkSites leaves out the Ingresses of other controllers.
+// LoadBalancers returns the Services that a report examines.
+func LoadBalancers(v fsm.View) []*fsm.Object {
+	return slices.DeleteFunc(slices.Collect(objects(v, "services")), func(o *fsm.Object) bool {
+		return o.Value.(*corev1.Service).Spec.Type != corev1.ServiceTypeLoadBalancer
+	})
+}
+
 func checkSites(r *Report, in Input) {
-	classes := sitefeed.IngressClasses(in.View)
-	for o := range objects(in.View, ingress.Resource) {
+	for _, o := range Sites(in.View) {
+		r.Sites.add(r.examine(in, o, false))
+	}
+}
+
+// Sites returns the Ingresses, Gateways and routes that a report examines. It leaves out the Ingresses of other controllers.
+func Sites(v fsm.View) (all []*fsm.Object) {
+	classes := sitefeed.IngressClasses(v)
+	for o := range objects(v, ingress.Resource) {
 		site := o.Value.(*networkingv1.Ingress)
-		hasClass := get[*networkingv1.IngressClass](in.View, ingress.ClassResource, "", ingress.ClassOf(site)) != nil
+		hasClass := get[*networkingv1.IngressClass](v, ingress.ClassResource, "", ingress.ClassOf(site)) != nil
 		if classes.Serves(site) || !hasClass && len(site.Status.LoadBalancer.Ingress) == 0 {
-			r.Sites.add(r.examine(in, o, false))
+			all = append(all, o)
 		}
 	}
 	for _, resource := range []string{gateway.Gateways, gateway.HTTPRoutes, gateway.GRPCRoutes, gateway.TLSRoutes} {
-		for o := range objects(in.View, resource) {
-			r.Sites.add(r.examine(in, o, false))
-		}
+		all = slices.AppendSeq(all, objects(v, resource))
 	}
+	return all
 }
 
 // checkKeptHosts names the private hosts that sites reach only because they did before an upgrade.

@@ -2,10 +2,12 @@ package overview
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -19,16 +21,21 @@ type Volumes struct {
 	UsedBytes uint64 `json:"usedBytes"`
 }
 
-// checkClaims examines the claims, and the sized and replicated volumes that have no claim.
 func checkClaims(r *Report, in Input) {
-	for o := range objects(in.View, volumeutil.Claims) {
+	for _, o := range Storage(in.View) {
 		r.Volumes.add(r.examined(in, o, false).DiskImage)
 	}
-	for o := range objects(in.View, volumeutil.Volumes) {
+}
+
+// Storage returns the claims, and the sized and replicated volumes that have no claim.
+func Storage(v fsm.View) []*fsm.Object {
+	all := slices.Collect(objects(v, volumeutil.Claims))
+	for o := range objects(v, volumeutil.Volumes) {
 		if pv := o.Value.(*corev1.PersistentVolume); volumeutil.IsDiskImage(pv) && (pv.Status.Phase == corev1.VolumeReleased || pv.Spec.ClaimRef == nil) {
-			r.Volumes.add(r.examined(in, o, false).DiskImage)
+			all = append(all, o)
 		}
 	}
+	return all
 }
 
 func (v *Volumes) add(image *diagnosis.DiskImage) {

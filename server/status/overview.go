@@ -12,7 +12,6 @@ import (
 
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/admin"
-	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/overview"
 	"github.com/holt-project/holt/server/sites/sitefeed"
@@ -29,7 +28,7 @@ func (r *Reporter) Overview(sites []sitefeed.Source, diagnoses diagnosis.Config,
 		defer cancel()
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = r.cfg.Raft.Linearize(ctx) }) // without a leader the report shows this server's state
-		servers := describeServers(req.Context(), r.cfg.Raft.Group().Observe(req.Context()), peers)
+		servers := r.Servers(req.Context(), peers)
 		wg.Wait()
 		leader, _, _ := r.cfg.Raft.Leader()
 		admin.WriteJSON(w, http.StatusOK, overview.Build(req.Context(), overview.Input{Server: r.cfg.Name, Leader: leader, Servers: servers,
@@ -38,7 +37,9 @@ func (r *Reporter) Overview(sites []sitefeed.Source, diagnoses diagnosis.Config,
 	return mux
 }
 
-func describeServers(ctx context.Context, members []consensus.Observed, peers http.RoundTripper) []overview.Server {
+// Servers asks all servers for their state. It waits a few seconds for a server that does not answer.
+func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []overview.Server {
+	members := r.cfg.Raft.Group().Observe(ctx)
 	var last uint64
 	for _, m := range members {
 		if m.Health != nil {
