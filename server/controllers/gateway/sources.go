@@ -27,6 +27,14 @@ func (r *Reader) follow(look *lookup, ingresses []*networkingv1.Ingress) (gatewa
 	return o, gateway.Translate(gateway.Input{Objects: o, Lookup: look, Place: gateway.Follow(look), Ingresses: ingresses})
 }
 
+// Listeners translates the Ingresses and the Gateways into the listeners that a node serves.
+func (r *Reader) Listeners(v fsm.View) []routing.Listener {
+	ingresses := sitefeed.Ingresses(v)
+	_, res := r.follow(newLookup(v), ingresses)
+	t := new(ingress.Translator).Translate(ingresses, sitefeed.Lookup(v), res.Claims...)
+	return res.Listeners(append([]routing.Listener{t.HTTP, t.HTTPS}, t.Named...))
+}
+
 // Feed selects Holt's Gateways, their routes and policies, and the objects that these may refer to.
 func (r *Reader) Feed() sitefeed.Source {
 	return sitefeed.Source{Resources: resources(), Select: func(v fsm.View, add sitefeed.Add) {

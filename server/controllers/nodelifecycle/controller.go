@@ -112,7 +112,8 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 	if pod.DeletionTimestamp != nil || podrules.HasEnded(pod) {
 		return
 	}
-	deadline, evicted := l.toleratedUntil(v, pod, node, patience, now)
+	hold := func() time.Time { return later(patience, l.outages.holdUntil(v, node, now)) }
+	deadline, evicted := ToleratedUntil(v, pod, node, l.defaultSeconds, hold, now)
 	switch {
 	case !evicted:
 	case now.Before(deadline):
@@ -177,8 +178,10 @@ func quick(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
 	return (!fence.Exclusive(pod) || fence.Fenced(pod)) && failover.Movable(v, pod, node) && volumeutil.CanLeave(v, pod) == nil
 }
 
-// toleratedUntil returns when the pod must leave its node. It reports false if the pod may stay for ever.
-func (l *lifecycle) toleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, patience, now time.Time) (deadline time.Time, evicted bool) {
+// ToleratedUntil returns when the pod must leave its node. It reports false if the pod may stay for ever.
+// hold returns the time before which the node's health evicts no pod.
+func ToleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, defaultSeconds int64, hold func() time.Time,
+	now time.Time) (deadline time.Time, evicted bool) {
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
 		outdated := failover.HealthTaint(taint.Key) && podrules.NodeReady(node) ||
@@ -186,9 +189,9 @@ func (l *lifecycle) toleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Nod
 		if taint.Effect != corev1.TaintEffectNoExecute || outdated { // package nodehealth is about to remove an outdated taint
 			continue
 		}
-		at, forever := tolerates(pod, taint, l.defaultSeconds, quick(v, pod, node), now)
+		at, forever := tolerates(pod, taint, defaultSeconds, quick(v, pod, node), now)
 		if failover.HealthTaint(taint.Key) {
-			at = later(later(at, patience), l.outages.holdUntil(v, node, now))
+			at = later(at, hold())
 		}
 		if !forever && (!evicted || at.Before(deadline)) {
 			deadline, evicted = at, true
