@@ -49,6 +49,12 @@ func Of(v fsm.View, o *fsm.Object) fsm.Key {
 	return o.Key
 }
 
+// Is reports whether the object is an app itself.
+func Is(o *fsm.Object) bool {
+	_, owned := controller(o)
+	return !owned && ID(o.Key) != ""
+}
+
 // controller returns the workload that controls the object. The API does not validate an owner's name.
 func controller(o *fsm.Object) (fsm.Key, bool) {
 	if ref := metav1.GetControllerOfNoCopy(o.Value); ref != nil && validName(ref.Name) {

@@ -15,6 +15,11 @@ import (
 // The resource may end with a subresource, as in pods/log.
 type May func(verb string, key fsm.Key) bool
 
+// List reports whether the user may list a resource in a namespace, or in all namespaces if that is empty.
+func (may May) List(resource, namespace string) bool {
+	return may("list", fsm.Key{Resource: resource, Namespace: namespace})
+}
+
 // Of returns a May that asks the authorizer once for each question. Only one goroutine may use it.
 func Of(ctx context.Context, authz auth.Rules, user auth.User) May {
 	type question struct {

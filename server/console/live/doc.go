@@ -1,0 +1,19 @@
+// Package live streams the summaries of a cluster to open consoles.
+//
+//	store's events ---------> sources -> board -> viewers
+//	agents, servers, pods -> polls --^
+//
+// A source computes the items that events have made dirty, encodes them, and publishes those that differ. The board has all
+// items, and a list of changes. Each viewer reads that list at its own speed, and joins the bytes that its user may see.
+//
+// # Invariants
+//
+//   - Without a viewer the hub has no goroutine and no item.
+//   - Only polls use the network. Sources read their last results, and need no leader.
+//   - An item has a variant for each tier of rights, with the collections that its computation has read. A viewer gets the
+//     first variant whose collections its user may all list. So the work does not grow with the users.
+//   - A viewer learns of a removal only if it has got the item. After a change of its rights it gets a reset.
+//   - The sources are independent, so a pod may arrive before its app. A costly source delays no other source.
+//
+// Each source, poll and viewer has one goroutine. Items are immutable.
+package live

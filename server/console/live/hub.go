@@ -1,0 +1,172 @@
+package live
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/fairness"
+	"github.com/holt-project/holt/server/jsonstream"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/sites/sitefeed"
+)
+
+// Path streams summary.Update. The parameter namespace narrows the stream.
+const Path = "/holt/v1/console/live"
+
+// limits bound the streams of one server. A share is that of one user.
+var limits = fairness.Limits{Seats: 256, Share: 64}
+
+// Config has the parts of a server that the hub reads. All are required.
+type Config struct {
+	Cluster summary.Cluster
+	Store   *fsm.Store
+	Kinds   *kinds.Registry
+	Authz   auth.Rules
+	// UnreachableSeconds is the toleration that admission gives replicas.
+	UnreachableSeconds int64
+	// Listeners translates the sites.
+	Listeners func(fsm.View) []routing.Listener
+	// Members must answer at once, in a stable order. Servers and Measure ask other machines.
+	Members func() []Member
+	Servers func(context.Context) []overview.Server
+	Measure func(context.Context, []*corev1.Node, func(node string, s *nodestats.Summary))
+	// Sites, Diagnoses and Webhooks are as in overview.Input.
+	Sites     []sitefeed.Source
+	Diagnoses diagnosis.Config
+	Webhooks  overview.Webhooks
+	Log       *slog.Logger
+}
+
+// Member is a server as Raft and gossip know it.
+type Member struct {
+	Name, Address string
+	Role          summary.Role
+	// AgentAlive is about the agent of the same name.
+	Alive, AgentAlive bool
+}
+
+// Hub serves Path.
+type Hub struct {
+	cfg  Config
+	gate *fairness.Gate
+
+	mu      sync.Mutex
+	viewers int
+	run     *run // nil without viewers
+}
+
+// New starts nothing.
+func New(cfg Config) *Hub { return &Hub{cfg: cfg, gate: fairness.New(limits)} }
+
+// Serve answers the request of an authenticated user.
+func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
+	if r.Method != http.MethodGet {
+		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
+		return
+	}
+	namespace := r.URL.Query().Get("namespace")
+	if namespace != "" && len(validation.IsDNS1123Label(namespace)) > 0 {
+		admin.WriteStatus(w, http.StatusBadRequest, "the parameter namespace is invalid: name one namespace, or leave it out")
+		return
+	}
+	seat, err := h.gate.Enter(r.Context(), user.Name)
+	if err != nil {
+		admin.WriteStatus(w, http.StatusTooManyRequests, "too many consoles are open on this server: close some, or use another server")
+		return
+	}
+	defer seat.Leave()
+	jsonstream.Serve(w, r, func(ctx context.Context, send jsonstream.Send) {
+		running := h.join()
+		defer h.leave()
+		select {
+		case <-running.ready:
+			v := viewer{board: running.board, access: access{ctx: ctx, cfg: &h.cfg, user: user, scope: namespace}}
+			v.stream(ctx, send)
+		case <-ctx.Done():
+		}
+	})
+}
+
+// Usage returns the last measurements. It is empty while no console is open.
+func (h *Hub) Usage() summary.Usage {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.run == nil {
+		return nil
+	}
+	return h.run.usage.get()
+}
+
+func (h *Hub) join() *run {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.viewers++; h.run == nil {
+		ctx, cancel := context.WithCancel(context.Background())
+		r := &run{Config: &h.cfg, board: newBoard(), ready: make(chan struct{}), cancel: cancel}
+		r.wg.Go(func() { r.start(ctx) })
+		h.run = r
+	}
+	return h.run
+}
+
+// leave lets the last viewer wait for the run's end, so that no goroutine outlives the server's requests.
+func (h *Hub) leave() {
+	h.mu.Lock()
+	if h.viewers--; h.viewers == 0 {
+		h.run.cancel()
+		defer h.run.wg.Wait()
+		h.run = nil
+	}
+	h.mu.Unlock()
+}
+
+// run is the hub's state from the first viewer to the last.
+type run struct {
+	*Config
+	board  *board
+	ready  chan struct{} // closed after the first pass of all sources
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	usage   latest[summary.Usage]
+	answers latest[answers]
+	report  latest[overview.Report]
+	refused latest[map[podPort]bool]
+	hosts   latest[map[fsm.Key][]appHost] // by app
+}
+
+func (r *run) start(ctx context.Context) {
+	r.wg.Go(func() { repeat(ctx, r.measure) })
+	var first sync.WaitGroup
+	for _, inOrder := range [][]*source{{r.siteSource(), r.appSource()}, {r.podSource()}, {r.machineSource(), r.volumeSource()}} {
+		first.Go(func() {
+			for _, s := range inOrder { // apps need the hosts of sites
+				s.items, s.due = map[fsm.Key][]*item{}, map[fsm.Key]time.Time{}
+				s.step(ctx, r)
+				r.wg.Go(func() { s.follow(ctx, r) })
+			}
+		})
+	}
+	first.Wait()
+	close(r.ready)
+	r.askServers(ctx)
+	r.wg.Go(func() { repeat(ctx, r.buildReport) })
+	for sleep.For(ctx, serverInterval) {
+		r.askServers(ctx)
+	}
+}

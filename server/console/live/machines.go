@@ -1,0 +1,143 @@
+package live
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/overview"
+)
+
+// machines computes the machines by the keys of their nodes, and the state of the cluster by the key everything.
+type machines struct {
+	*run
+	members []Member
+	servers []overview.Server // in the order of members
+	// lostAt is zero for a server that was lost before the hub began.
+	lostAt map[string]time.Time
+}
+
+func (r *run) machineSource() *source {
+	m := &machines{run: r}
+	measured, asked, reported := r.usage.changes(), r.answers.changes(), r.report.changes()
+	return &source{resources: []string{nodes, pods}, patience: 2 * tick, compute: m.compute, mark: func(p *pass) {
+		if measured() || p.complete {
+			p.markAll(p.View.List(nodes, ""))
+		}
+		if members := r.Members(); cmp.Or(p.complete, asked(), reported(), !slices.Equal(members, m.members)) {
+			m.setMembers(p, members)
+		}
+		for _, e := range p.events {
+			if pod, ok := e.Object.Value.(*corev1.Pod); !ok {
+				p.dirty[e.Object.Key] = true
+			} else if e.Type != fsm.Modified || changesLoad(e.Prev.Value.(*corev1.Pod), pod) {
+				p.dirty[fsm.Key{Resource: nodes, Name: pod.Spec.NodeName}] = true
+			}
+		}
+	}}
+}
+
+// changesLoad misses a resize, which shows with the next measurement.
+func changesLoad(before, after *corev1.Pod) bool {
+	return before.Spec.NodeName != after.Spec.NodeName || podrules.HasEnded(before) != podrules.HasEnded(after)
+}
+
+func (m *machines) setMembers(p *pass, members []Member) {
+	p.dirty[everything] = true
+	for _, member := range slices.Concat(m.members, members) {
+		p.dirty[fsm.Key{Resource: nodes, Name: member.Name}] = true
+	}
+	lostAt := map[string]time.Time{}
+	for _, s := range m.servers {
+		if lostAt[s.Name] = m.lostAt[s.Name]; s.Alive {
+			lostAt[s.Name] = p.Now.UTC()
+		}
+	}
+	m.members, m.servers, m.lostAt = members, m.answers.get().describe(members), lostAt
+}
+
+func (m *machines) compute(p *pass, key fsm.Key) (again time.Time) {
+	if key == everything {
+		m.cluster(p)
+		return again
+	}
+	var node *summary.Machine
+	if o, exists := p.View.Get(key); exists {
+		node = new(summary.MachineOf(p.View, o.Value.(*corev1.Node), m.usage.get(), m.UnreachableSeconds, p.Now))
+		if nodeProblems(p, o); !node.EvictAt.IsZero() {
+			again = p.Now.Add(recheck)
+		}
+	}
+	i := slices.IndexFunc(m.members, func(member Member) bool { return member.Name == key.Name })
+	add(p, itemID{ofMachines, key.Name}, "", false, byTier(key, func(may rights.May) *summary.Machine {
+		if i >= 0 && may("list", everything) {
+			return m.withServer(ptr.Deref(node, summary.Machine{State: summary.Ready}), m.members[i], m.servers[i])
+		}
+		return node
+	}))
+	return again
+}
+
+func nodeProblems(p *pass, node *fsm.Object) {
+	found := p.examine(node)
+	for i, more := 0, true; more; i++ {
+		more = p.addProblem(fmt.Sprint("#", i), byTier(node.Key, func(may rights.May) *summary.Problem {
+			if d := found.pick(may); d != nil && i < len(d.Findings) {
+				return summary.ProblemOf(d, d.Findings[i], "")
+			}
+			return nil
+		}))
+	}
+}
+
+func (m *machines) withServer(out summary.Machine, member Member, s overview.Server) *summary.Machine {
+	out.Server, out.Address, out.Version = member.Role, cmp.Or(out.Address, member.Address), cmp.Or(s.Version, out.Version)
+	if !s.Alive && out.State != summary.Lost {
+		// Without a leader the Node stays ready, so gossip decides whether the whole machine is gone.
+		if out.State, out.Since = summary.Lost, m.lostAt[s.Name]; member.AgentAlive {
+			out.State = summary.NotReady
+		}
+	}
+	return &out
+}
+
+func (m *machines) cluster(p *pass) {
+	in := overview.Input{Server: m.Cluster.Server, Leader: leaderOf(m.members), Servers: m.servers, Now: p.Now}
+	cluster := m.Cluster
+	cluster.HasLeader = in.Leader != ""
+	add(p, itemID{section: ofCluster}, "", false, only(fsm.Key{}, &cluster))
+	problems := overview.ServerProblems(in)
+	if last := m.report.Load(); last != nil {
+		problems = append(problems, last.Remaining()...)
+		report := *last
+		report.Leader, report.Servers, report.Problems = in.Leader, in.Servers, []overview.Problem{}
+		add(p, itemID{section: ofReport}, "", false, only(everything, &report))
+	}
+	counts := map[[2]string]int{}
+	for _, problem := range problems {
+		needs, object := everything, [2]string{problem.Namespace, problem.Object}
+		word, _, _ := strings.Cut(problem.Object, "/")
+		if kind, ok := diagnosis.KindNamed(word); ok && problem.Namespace != "" { // an overdue deletion
+			needs = fsm.Key{Resource: kind.Resource, Namespace: problem.Namespace}
+		}
+		counts[object]++
+		p.addProblem(fmt.Sprint("#report", counts[object]), only(needs, summary.Reported(problem)))
+	}
+}
+
+func leaderOf(members []Member) string {
+	if i := slices.IndexFunc(members, func(m Member) bool { return m.Role == summary.Leader }); i >= 0 {
+		return members[i].Name
+	}
+	return ""
+}

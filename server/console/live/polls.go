@@ -1,0 +1,111 @@
+package live
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/overview"
+)
+
+const (
+	// pollInterval is how often agents measure.
+	pollInterval   = 10 * time.Second
+	serverInterval = 2 * time.Second
+	// pollFactor is the pause of a slow poll, as a multiple of its duration.
+	pollFactor = 10
+)
+
+// repeat polls until ctx ends.
+func repeat(ctx context.Context, poll func(context.Context)) {
+	for ctx.Err() == nil {
+		start := time.Now()
+		poll(ctx)
+		sleep.For(ctx, max(pollInterval, pollFactor*time.Since(start)))
+	}
+}
+
+func (r *run) measure(ctx context.Context) {
+	var reachable []*corev1.Node
+	for o := range r.Store.View().List(nodes, "") {
+		if n := o.Value.(*corev1.Node); !fence.Lost(n) {
+			reachable = append(reachable, n)
+		}
+	}
+	var mu sync.Mutex
+	usage := summary.Usage{}
+	r.Measure(ctx, reachable, func(node string, s *nodestats.Summary) {
+		mu.Lock()
+		defer mu.Unlock()
+		usage[node] = summary.UsageOf(s)
+	})
+	r.usage.Store(&usage)
+}
+
+// answers has what the servers have answered, and the members as they were before the question.
+type answers struct {
+	members []Member
+	servers []overview.Server
+}
+
+func (r *run) askServers(ctx context.Context) { r.answers.Store(&answers{r.Members(), r.Servers(ctx)}) }
+
+// describe returns a server for each member. Gossip overrules an answer if it has changed its verdict since the question.
+func (a answers) describe(members []Member) []overview.Server {
+	all := make([]overview.Server, len(members))
+	for i, m := range members {
+		all[i] = overview.Server{Name: m.Name, Alive: m.Alive}
+		at := slices.IndexFunc(a.servers, func(s overview.Server) bool { return s.Name == m.Name })
+		if at >= 0 && slices.ContainsFunc(a.members, func(was Member) bool { return was.Name == m.Name && was.Alive == m.Alive }) {
+			all[i] = a.servers[at]
+		}
+		all[i].Voter = m.Role != summary.Nonvoter
+	}
+	return all
+}
+
+type podPort struct {
+	pod  types.UID
+	port uint16
+}
+
+// buildReport runs holt status, and keeps the ports that have refused its connections.
+func (r *run) buildReport(ctx context.Context) {
+	members, refused, cfg := r.Members(), map[podPort]bool{}, r.Diagnoses
+	cfg.Listens = func(ctx context.Context, pod *corev1.Pod, port uint16) (bool, error) {
+		listens, err := r.Diagnoses.Listens(ctx, pod, port)
+		// A pod without a probe is ready before it listens.
+		refused[podPort{pod.UID, port}] = err == nil && !listens && podutil.Available(pod, int32(pollInterval.Seconds()), time.Now())
+		return listens, err
+	}
+	report := overview.Build(ctx, overview.Input{Server: r.Cluster.Server, Leader: leaderOf(members), Servers: r.answers.get().describe(members),
+		View: r.Store.View(), Sites: r.Sites, Diagnoses: cfg, Webhooks: r.Webhooks, Now: time.Now()})
+	r.refused.Store(&refused)
+	r.report.Store(report)
+}
+
+// offline returns a configuration that answers from the last polls.
+func (r *run) offline() diagnosis.Config {
+	cfg := r.Diagnoses
+	cfg.Listens = func(_ context.Context, pod *corev1.Pod, port uint16) (bool, error) {
+		return !r.refused.get()[podPort{pod.UID, port}], nil
+	}
+	cfg.Mounted = func(_ context.Context, asked []*corev1.Node) map[string]map[nodestats.ClaimRef]nodestats.FS {
+		all := map[string]map[nodestats.ClaimRef]nodestats.FS{}
+		for _, n := range asked {
+			all[n.Name] = r.usage.get()[n.Name].Claims
+		}
+		return all
+	}
+	return cfg
+}

@@ -1,0 +1,206 @@
+package live
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/diagnosis"
+)
+
+const (
+	// tick is how soon a source notices a change that has no event, such as a lost server.
+	tick = 100 * time.Millisecond
+	// gather is the shortest pause between two passes.
+	gather = 40 * time.Millisecond
+	// recheck is how often a problem is examined again. Its cause may be in any object.
+	recheck = time.Second
+	// A source aims at one part in restFactor of a core. It may save up for the time of burst.
+	restFactor = 50
+	burst      = 5 * time.Second
+)
+
+// source computes some of the items. They are grouped by keys of its choice.
+type source struct {
+	// resources are watched.
+	resources []string
+	// patience bounds the pause after a pass, unless the source would then take more than a fifth of a core.
+	patience time.Duration
+	// mark finds the dirty keys. If the pass is complete, it must mark all keys.
+	mark func(*pass)
+	// compute adds the items of a key. It returns when to compute them again without an event, or zero.
+	compute func(*pass, fsm.Key) time.Time
+
+	watches  []*fsm.Watch
+	revision uint64 // all events up to it have been read
+	items    map[fsm.Key][]*item
+	due      map[fsm.Key]time.Time
+}
+
+// pass is one step of a source.
+type pass struct {
+	*diagnosis.Examiner
+	ctx context.Context
+	log *slog.Logger
+	// complete is set at the start, and if events are lost.
+	complete bool
+	events   []fsm.Event
+	dirty    map[fsm.Key]bool
+	items    []*item // of the key that is being computed
+}
+
+func (p *pass) markAll(objects iter.Seq[*fsm.Object]) {
+	for o := range objects {
+		p.dirty[o.Key] = true
+	}
+}
+
+// examine returns no variant for an object without findings.
+func (p *pass) examine(o *fsm.Object) variants[*diagnosis.Diagnosis] {
+	return byTier(o.Key, func(may rights.May) *diagnosis.Diagnosis {
+		p.May = may
+		if d := p.Examine(p.ctx, o); len(d.Findings) > 0 {
+			return &d
+		}
+		return nil
+	})
+}
+
+// add encodes an item, unless it has no variant.
+func add[T any](p *pass, id itemID, namespace string, minor bool, all variants[*T]) {
+	if len(all) == 0 {
+		return
+	}
+	it := &item{itemID: id, namespace: namespace, minor: minor}
+	it.quotedKey, _ = json.Marshal(id.key) // every string can be encoded
+	for _, v := range all {
+		data, err := json.Marshal(v.value)
+		if err != nil {
+			p.log.Warn("the console cannot show an item", "section", id.section, "key", id.key, "error", err)
+			return
+		}
+		it.variants = append(it.variants, variant[[]byte]{v.needs, data})
+	}
+	p.items = append(p.items, it)
+}
+
+// addProblem takes a suffix that tells the problems of one object apart. It reports whether there is a problem.
+func (p *pass) addProblem(suffix string, all variants[*summary.Problem]) bool {
+	if len(all) > 0 {
+		first := all[0].value
+		add(p, itemID{ofProblems, first.Namespace + "/" + first.Object + suffix}, first.Namespace, first.Severity != diagnosis.Error, all)
+	}
+	return len(all) > 0
+}
+
+// follow makes passes until ctx ends. The pauses grow with their cost.
+func (s *source) follow(ctx context.Context, r *run) {
+	var debt time.Duration
+	for pause, last := gather, time.Now(); sleep.For(ctx, pause); {
+		waiting, cancel := context.WithTimeout(ctx, tick-gather)
+		_ = r.Store.WaitChange(waiting, s.revision, s.resources...) // the timeout is the tick
+		cancel()
+		start := time.Now()
+		s.step(ctx, r)
+		cost := time.Since(start)
+		debt, last = min(max(debt-start.Sub(last), -burst)+restFactor*cost, max(s.patience, 4*cost)), start
+		pause = max(gather, debt)
+	}
+}
+
+func (s *source) step(ctx context.Context, r *run) {
+	p := &pass{ctx: ctx, log: r.Log, dirty: map[fsm.Key]bool{}}
+	p.events, p.complete = s.poll(r.Store)
+	// The view is taken after the events, so it contains them all.
+	p.Examiner = &diagnosis.Examiner{Config: r.offline(), View: r.Store.View(), Now: time.Now(), Survey: true, Live: true}
+	if p.complete {
+		for key := range s.items {
+			p.dirty[key] = true
+		}
+	}
+	for key, at := range s.due {
+		if !at.After(p.Now) {
+			p.dirty[key] = true
+		}
+	}
+	s.mark(p)
+	var changes []change
+	for key := range p.dirty {
+		if ctx.Err() != nil {
+			return
+		}
+		p.items = nil
+		delete(s.due, key)
+		if at := s.compute(p, key); !at.IsZero() {
+			s.due[key] = at
+		}
+		changes = s.replace(changes, key, p.items)
+	}
+	r.board.publish(changes)
+}
+
+// poll returns the new events. If it cannot, it starts new watches and reports that.
+func (s *source) poll(store *fsm.Store) (events []fsm.Event, restarted bool) {
+	s.revision, restarted = store.View().Revision(), len(s.watches) < len(s.resources)
+	for _, w := range s.watches {
+		more, err := w.Poll()
+		events, restarted = append(events, more...), restarted || err != nil
+	}
+	if !restarted {
+		return events, false
+	}
+	s.watches = nil
+	for _, resource := range s.resources {
+		if w, err := store.Watch(resource, "", s.revision); err == nil { // otherwise the next pass starts again
+			s.watches = append(s.watches, w)
+		}
+	}
+	return nil, true
+}
+
+// replace stores the items of a key, and appends the differences.
+func (s *source) replace(changes []change, key fsm.Key, items []*item) []change {
+	old := map[itemID]*item{}
+	for _, it := range s.items[key] {
+		old[it.itemID] = it
+	}
+	for i, it := range items {
+		if before := old[it.itemID]; before.equal(it) {
+			items[i] = before
+		} else {
+			changes = append(changes, change{before, it})
+		}
+		delete(old, it.itemID)
+	}
+	for _, it := range old {
+		changes = append(changes, change{before: it})
+	}
+	if s.items[key] = items; len(items) == 0 {
+		delete(s.items, key)
+	}
+	return changes
+}
+
+// latest passes an immutable value between goroutines. It starts with the zero value.
+type latest[T any] struct{ atomic.Pointer[T] }
+
+func (l *latest[T]) get() (value T) { return ptr.Deref(l.Load(), value) }
+
+// changes returns a function that reports whether a value has been stored since its last call.
+func (l *latest[T]) changes() func() bool {
+	var seen *T
+	return func() bool {
+		before := seen
+		seen = l.Load()
+		return seen != before
+	}
+}

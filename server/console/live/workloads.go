@@ -1,0 +1,117 @@
+package live
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/server/apps"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+const (
+	pods  = "pods"
+	nodes = "nodes"
+	// maxHosts bounds the hosts of an app.
+	maxHosts = 20
+)
+
+func appResources() (all []string) {
+	for _, k := range apps.Kinds {
+		all = append(all, k.Resource)
+	}
+	return all
+}
+
+// affected returns the object of an event, and the objects whose app or state the event changes.
+func affected(v fsm.View, e fsm.Event) []*fsm.Object {
+	modified := e.Type == fsm.Modified
+	if n, ok := e.Object.Value.(*corev1.Node); ok {
+		if modified && fence.Lost(n) == fence.Lost(e.Prev.Value.(*corev1.Node)) {
+			return nil
+		}
+		return slices.Collect(v.ByIndex(pods, kinds.ByNode, n.Name))
+	}
+	if modified && reflect.DeepEqual(e.Object.Value.GetOwnerReferences(), e.Prev.Value.GetOwnerReferences()) {
+		return []*fsm.Object{e.Object}
+	}
+	return append(apps.Controlled(v, e.Object), e.Object, cmp.Or(e.Prev, e.Object))
+}
+
+func (r *run) podSource() *source {
+	return &source{resources: append(appResources(), nodes), compute: r.pod, mark: func(p *pass) {
+		if p.complete {
+			p.markAll(p.View.List(pods, ""))
+		}
+		for _, e := range p.events {
+			p.markAll(slices.Values(affected(p.View, e)))
+		}
+	}}
+}
+
+func (r *run) pod(p *pass, key fsm.Key) time.Time {
+	o, exists := p.View.Get(key)
+	if !exists || key.Resource != pods {
+		return time.Time{}
+	}
+	s := apps.PodStatusOf(p.View, o.Value.(*corev1.Pod), p.Now)
+	add(p, itemID{ofPods, key.Namespace + "/" + key.Name}, key.Namespace, s.State == apps.Ready || s.State == apps.Done,
+		only(key, new(summary.PodOf(p.View, r.Kinds, o, s.State))))
+	return s.Recheck
+}
+
+func (r *run) appSource() *source {
+	measured, routed := r.usage.changes(), r.hosts.changes()
+	return &source{resources: append(appResources(), nodes), patience: time.Second, compute: r.app, mark: func(p *pass) {
+		if cmp.Or(p.complete, measured(), routed()) {
+			for _, k := range apps.Kinds {
+				for o := range p.View.List(k.Resource, "") {
+					if apps.Is(o) {
+						p.dirty[o.Key] = true
+					}
+				}
+			}
+		}
+		for _, e := range p.events {
+			for _, o := range affected(p.View, e) {
+				p.dirty[apps.Of(p.View, o)] = true
+			}
+		}
+	}}
+}
+
+func (r *run) app(p *pass, key fsm.Key) time.Time {
+	o, exists := p.View.Get(key)
+	if !exists || !apps.Is(o) {
+		return time.Time{}
+	}
+	s := apps.StatusOf(p.View, o, p.Now)
+	whole := summary.AppOf(p.View, o, s, r.usage.get())
+	add(p, itemID{ofApps, apps.ID(key)}, key.Namespace, false, byTier(key, func(may rights.May) *summary.App {
+		app := whole
+		if !may.List(pods, key.Namespace) {
+			app.Restarts, app.CPU, app.Memory = 0, summary.Amount{}, summary.Amount{}
+		}
+		for _, h := range r.hosts.get()[key] {
+			if len(app.Hosts) < maxHosts && !slices.Contains(app.Hosts, h.name) && may("get", h.route) {
+				app.Hosts = append(app.Hosts, h.name)
+			}
+		}
+		return &app
+	}))
+	troubled := p.addProblem("", byTier(key, func(may rights.May) *summary.Problem {
+		p.May = may
+		return summary.AppProblem(p.ctx, p.Examiner, o, s.Health)
+	}))
+	if troubled || s.Health == apps.Progressing {
+		return p.Now.Add(recheck)
+	}
+	return s.Recheck
+}

@@ -1,0 +1,30 @@
+package usage
+
+import (
+	"context"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/nodestats"
+)
+
+// Visit asks the nodes for their whole summaries, which include disks. It calls visit concurrently with each answer.
+func (g *Gatherer) Visit(ctx context.Context, nodes []*corev1.Node, visit func(node string, s *nodestats.Summary)) {
+	var group errgroup.Group
+	group.SetLimit(atOnce)
+	for _, node := range nodes {
+		group.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, patience)
+			defer cancel()
+			s, err := g.fetch(ctx, node, "")
+			if err == nil {
+				visit(node.Name, s)
+			}
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		g.log.Debug("a node does not report its use", "error", err)
+	}
+}
