@@ -34,6 +34,8 @@ import (
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/bootstrap"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/console/detail"
+	"github.com/holt-project/holt/server/console/live"
 	"github.com/holt-project/holt/server/customresources"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/explain"
@@ -115,9 +117,12 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 	}
 	maps.Copy(extra, m.backups.Routes())
 	maps.Copy(extra, users.tokens.Documents(m.store.View))
+	hub, details := newScreens(cfg, m, site, reporter, diagnoses, users, c)
 	return routes{extra, map[string]func(http.ResponseWriter, *http.Request, auth.User){
 		feed.Path:    sites.Stream(siteFeed),
 		plan.Path:    plans.Serve,
+		live.Path:    hub.Serve,
+		detail.Path:  details.Serve,
 		explain.Path: explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve,
 	}}
 }
