@@ -26,7 +26,7 @@ var (
 		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",
 		nodepaths.RecordFile, "lock"}
 	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", keyringFile, "gossip.key",
-		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
+		"history", "bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
 )
 
 const (

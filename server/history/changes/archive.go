@@ -1,0 +1,197 @@
+package changes
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+// archive moves the journal's records to the disk. It is the only writer of the files, and belongs to one goroutine.
+type archive struct {
+	*journal
+	folder
+	keys *encryption.Holder
+	view func() fsm.View
+	log  *slog.Logger
+
+	lastNumber  uint64
+	progressKey string
+	failing     bool
+}
+
+// run flushes until ctx ends, and then once more. ring opens the existing files.
+func (a *archive) run(ctx context.Context, ring encryption.Ring) {
+	a.load(ring)
+	close(a.loaded)
+	for sleep.OrWake(ctx, flushEvery, a.filling) {
+		a.report(cmp.Or(a.flush(false), a.tidy(ctx)))
+	}
+	a.report(cmp.Or(a.flush(true), a.tidy(context.WithoutCancel(ctx))))
+}
+
+// report logs the first of a series of failures.
+func (a *archive) report(err error) {
+	if err != nil && !a.failing {
+		a.log.Warn("the history of changes cannot be written, and gets a gap; check the disk", "error", err)
+	}
+	a.failing = err != nil
+}
+
+// load indexes the files. Nothing else uses the journal yet.
+func (a *archive) load(ring encryption.Ring) {
+	entries, err := os.ReadDir(a.dir)
+	if !os.IsNotExist(err) {
+		a.report(err)
+	}
+	slices.SortStableFunc(entries, func(x, y os.DirEntry) int { return len(x.Name()) - len(y.Name()) }) // by number
+	var damage error
+	for _, e := range entries { // progressFile is first
+		if number, err := strconv.ParseUint(e.Name(), 10, 63); err == nil {
+			a.lastNumber, damage = max(a.lastNumber, number), cmp.Or(damage, a.loadFile(ring, number))
+		} else if strings.HasSuffix(e.Name(), datadir.HalfSuffix) {
+			a.report(os.Remove(filepath.Join(a.dir, e.Name())))
+		}
+	}
+	if damage != nil {
+		a.log.Warn("a part of the history of changes is unreadable, and is dropped", "folder", a.dir, "error", damage)
+	}
+	p := &a.progress
+	p.Begins = cmp.Or(p.Begins, time.Now())
+	for _, s := range a.segments { // after a crash, the segments may be ahead of progressFile
+		p.Stopped = p.Stopped && s.last <= p.Revision
+		p.Begins, p.Revision = earlier(p.Begins, s.oldest), max(p.Revision, s.last)
+	}
+	if p.Revision > 0 && !p.Stopped { // a power cut may have taken the last flush too
+		a.addGap(gap{From: later(p.Begins, p.Seen.Add(-flushEvery)), Until: time.Now(), Reason: reasonCrash})
+	}
+}
+
+// loadFile keeps the readable part of a file.
+func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
+	c, err := a.read(ring, number, time.Time{})
+	if number == progressFile {
+		a.progressKey = c.key
+		return cmp.Or(err, json.Unmarshal(c.head, &a.progress))
+	}
+	s := &segment{number: number, size: c.size, ring: ring}
+	if c.key != ring.Primary() {
+		s.ring = ring.Only(c.key)
+	}
+	err = cmp.Or(err, json.Unmarshal(c.head, &s.stream))
+	if s.index(string(c.lines)); s.Class == failures {
+		a.faults.replay(s.stream, string(c.lines))
+	}
+	if len(c.lines) == 0 {
+		err = cmp.Or(err, errTorn)
+	}
+	a.segments = append(a.segments, s)
+	if err != nil {
+		s.closed = true
+		a.addGap(gap{s.stream, s.newest, time.Now(), reasonDamage})
+		a.report(a.replace(s, string(c.lines)))
+	}
+	return err
+}
+
+// flush appends the pending lines, and then saves the progress. It leaves the disk alone if nothing is new.
+func (a *archive) flush(stopping bool) error {
+	ring, p, dirty := a.keys.Ring(), a.position(), false
+	a.locked(func() {
+		a.writing, a.pending, a.pendingBytes = a.pending, map[stream]buffer{}, 0
+		dirty, a.dirty = a.dirty, false
+	})
+	defer a.locked(func() { a.writing = nil })
+	if !dirty && !stopping && a.progressKey == ring.Primary() {
+		return nil
+	}
+	unprepared := a.prepare()
+	failure := unprepared
+	for s, b := range a.writing {
+		lines, err := b.lines, unprepared
+		for len(lines) > 0 && err == nil {
+			lines, err = a.write(ring, s, lines)
+		}
+		if failure = cmp.Or(failure, err); len(lines) > 0 {
+			a.addGap(gapOf(s, lines, reasonDisk))
+		}
+	}
+	p.Gaps, p.Stopped = a.position().Gaps, stopping
+	return cmp.Or(failure, a.save(ring, p))
+}
+
+func (a *archive) save(ring encryption.Ring, p progress) error {
+	a.progressKey = ""
+	data, err := a.firstFrame(ring, progressFile, p)
+	if err == nil {
+		err = datadir.Put(a.path(progressFile), data)
+	}
+	if err == nil {
+		a.progressKey = ring.Primary()
+	}
+	return err
+}
+
+// write appends the lines that fit into one file, and returns the others.
+func (a *archive) write(ring encryption.Ring, to stream, lines []string) (rest []string, err error) {
+	const maxFirstFrame = 256
+	before := a.open(ring, to, len(lines[0]))
+	n, size := 0, max(before.size, maxFirstFrame)+frameOverhead
+	for ; n < len(lines) && size+len(lines[n]) <= segmentBytes; n++ {
+		size += len(lines[n])
+	}
+	after := before
+	data, err := a.extend(&after, strings.Join(lines[:n], ""))
+	if err == nil {
+		err = a.append(after.number, data)
+	}
+	switch {
+	case err == nil:
+		a.publish(&after)
+		return lines[n:], a.evict()
+	case before.size == 0:
+		_ = os.Remove(a.path(before.number)) // the next start drops a torn file too
+	default:
+		before.closed, before.size = true, after.size
+		a.publish(&before)
+	}
+	return lines, err
+}
+
+// open returns the stream's last segment if that has room, and otherwise a new segment.
+func (a *archive) open(ring encryption.Ring, of stream, room int) segment {
+	for _, s := range slices.Backward(a.segments) {
+		if s.stream != of {
+			continue
+		}
+		if !s.closed && s.ring.Primary() == ring.Primary() && s.size+frameOverhead+room <= segmentBytes {
+			if file, err := os.Stat(a.path(s.number)); err == nil && file.Size() == int64(s.size) {
+				return *s
+			}
+		}
+		break
+	}
+	a.lastNumber++
+	return segment{stream: of, number: a.lastNumber, ring: ring}
+}
+
+func (a *archive) publish(s *segment) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if i := slices.IndexFunc(a.segments, func(old *segment) bool { return old.number == s.number }); i >= 0 {
+		a.segments[i] = s
+	} else {
+		a.segments = append(a.segments, s)
+	}
+}

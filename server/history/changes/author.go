@@ -1,0 +1,43 @@
+package changes
+
+import (
+	"reflect"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+type managerEntry = metav1.ManagedFieldsEntry
+
+// writer returns the entry of the field manager that made a write. It returns the zero entry if the entries do not tell.
+// An update that only removes fields leaves no trace of its manager.
+func writer(before, after []managerEntry, t Type) managerEntry {
+	for _, e := range after {
+		i := slices.IndexFunc(before, func(old managerEntry) bool {
+			return old.Manager == e.Manager && old.Operation == e.Operation && old.Subresource == e.Subresource && old.APIVersion == e.APIVersion
+		})
+		if i < 0 || !before[i].Time.Equal(e.Time) || before[i].FieldsV1.Size() < e.FieldsV1.Size() {
+			return e
+		}
+	}
+	if !reflect.DeepEqual(before, after) {
+		return managerEntry{}
+	}
+	return repeatedWriter(after, t)
+}
+
+// repeatedWriter finds a manager that has changed only its own fields, within the second of its last write or through the scale.
+func repeatedWriter(entries []managerEntry, t Type) (newest managerEntry) {
+	for _, e := range entries {
+		switch {
+		case e.Subresource == "scale" && t == Scaled:
+			return managerEntry{Manager: e.Manager}
+		case e.Subresource != "":
+		case newest.Time == nil || newest.Time.Before(e.Time):
+			newest = e
+		case newest.Time.Equal(e.Time):
+			newest.Manager = ""
+		}
+	}
+	return newest
+}

@@ -1,0 +1,19 @@
+// Package changes keeps a week of edits, restarts, changes of health and Events, and answers queries about them.
+//
+//	the store's events -> recorder (in batches) -> journal (memory) -> archive (once a minute) -> encrypted files
+//
+// A stream is one class of types in one namespace. Each stream has its own files of at most 64 KiB, called segments.
+// So the largest stream loses its oldest file without a compaction, and a query reads only its namespace.
+// The memory holds a small description of each segment, and no record that is on disk.
+//
+// Invariants:
+//
+//   - Each server records by itself. The history never proposes, never calls fsync, and never makes Apply wait.
+//   - No revision is recorded twice. A record has the time at which a current server saw it, or the time that its object states.
+//   - A change that is skipped, evicted or damaged lies within a gap, which queries report.
+//   - No record holds a value of a Secret, or names a protected object.
+//   - The history never blocks the drop of a key. A segment keeps its key in memory until it is encrypted again.
+//
+// Concurrency: Run is called once. It has one goroutine for the recorder and one for the archive, and abandons the archive
+// if the disk hangs at the end. Any goroutine may call Serve.
+package changes

@@ -1,0 +1,149 @@
+package changes
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/encryption"
+)
+
+// A file is a series of frames:
+//
+//	version 1 | length of the message 4 | time of the newest record 8 | encrypted message
+//
+// The first frame is JSON: the stream in a segment, and the progress in progressFile. A segment's further frames are lines of records.
+const (
+	formatVersion = 1
+	frameHeader   = 1 + 4 + 8
+	frameOverhead = frameHeader + encryption.Overhead
+	// progressFile is the number of the only file that is not a segment.
+	progressFile = 0
+	maxFileBytes = 2 * segmentBytes
+	// minFree is the room on the disk that the history leaves to Raft.
+	minFree = 64 << 20
+)
+
+var errTorn = errors.New("the file ends within a frame")
+
+// folder reads and writes the numbered files.
+type folder struct{ dir, cluster string }
+
+func (f folder) path(number uint64) string {
+	return filepath.Join(f.dir, strconv.FormatUint(number, 10))
+}
+
+// context binds a frame to its cluster, file and header.
+func (f folder) context(number uint64, header []byte) []byte {
+	return fmt.Appendf(nil, "changes %s %d %s", f.cluster, number, header)
+}
+
+// frame appends a frame to data.
+func (f folder) frame(data []byte, ring encryption.Ring, number uint64, newest time.Time, content []byte) ([]byte, error) {
+	header := binary.BigEndian.AppendUint32([]byte{formatVersion}, uint32(len(content)+encryption.Overhead))
+	header = binary.BigEndian.AppendUint64(header, uint64(newest.UnixMicro()))
+	sealed, err := ring.Seal(content, f.context(number, header))
+	return append(append(data, header...), sealed...), err
+}
+
+// firstFrame returns the beginning of a file.
+func (f folder) firstFrame(ring encryption.Ring, number uint64, head any) ([]byte, error) {
+	content, err := json.Marshal(head)
+	if err != nil {
+		return nil, err
+	}
+	return f.frame(nil, ring, number, time.Time{}, content)
+}
+
+// extend indexes the lines in s, and returns the bytes that its file grows by.
+func (f folder) extend(s *segment, lines string) (data []byte, err error) {
+	if s.size == 0 {
+		if data, err = f.firstFrame(s.ring, s.number, s.stream); err != nil {
+			return nil, err
+		}
+	}
+	s.index(lines)
+	data, err = f.frame(data, s.ring, s.number, s.newest, []byte(lines))
+	s.size += len(data)
+	return data, err
+}
+
+func (f folder) append(number uint64, data []byte) error {
+	file, err := os.OpenFile(f.path(number), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(data)
+	return errors.Join(err, file.Close())
+}
+
+// contents is the readable part of a file.
+type contents struct {
+	head, lines []byte
+	size        int
+	key         string
+}
+
+// read skips the frames before since. With an error it returns the frames before the damage.
+func (f folder) read(ring encryption.Ring, number uint64, since time.Time) (c contents, err error) {
+	data, err := f.bytes(number)
+	for c.size = len(data); err == nil && len(data) > 0; {
+		var header, sealed, content []byte
+		if header, sealed, data, err = cutFrame(data); err != nil {
+			break
+		}
+		if int64(binary.BigEndian.Uint64(header[5:])) < since.UnixMicro() && c.head != nil {
+			continue
+		}
+		if content, err = ring.Open(sealed, f.context(number, header)); c.head == nil {
+			c.head = content
+			c.key, _ = encryption.KeyID(sealed) // Open reports the same error
+		} else {
+			c.lines = append(c.lines, content...)
+		}
+	}
+	return c, err
+}
+
+func (f folder) bytes(number uint64) ([]byte, error) {
+	file, err := os.Open(f.path(number))
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return io.ReadAll(io.LimitReader(file, maxFileBytes))
+}
+
+func cutFrame(data []byte) (header, sealed, rest []byte, err error) {
+	if data[0] != formatVersion {
+		return nil, nil, nil, fmt.Errorf("a frame has the version %d, and this build reads %d", data[0], formatVersion)
+	}
+	if len(data) < frameHeader {
+		return nil, nil, nil, errTorn
+	}
+	end := frameHeader + int64(binary.BigEndian.Uint32(data[1:]))
+	if end > int64(len(data)) {
+		return nil, nil, nil, errTorn
+	}
+	return data[:frameHeader], data[frameHeader:end], data[end:], nil
+}
+
+// prepare makes the folder. It fails if the disk is nearly full.
+func (f folder) prepare() error {
+	if err := os.MkdirAll(f.dir, 0o700); err != nil {
+		return err
+	}
+	var disk unix.Statfs_t
+	if unix.Statfs(f.dir, &disk) == nil && disk.Blocks > 0 && disk.Bavail*uint64(disk.Bsize) < minFree {
+		return fmt.Errorf("the disk of %s has less than %d MiB free", f.dir, minFree>>20)
+	}
+	return nil
+}

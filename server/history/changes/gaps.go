@@ -1,0 +1,61 @@
+package changes
+
+import (
+	"slices"
+	"time"
+)
+
+const maxGaps = 200
+
+// The reasons of gaps.
+const (
+	reasonAbsent   = "this server was stopped or cut off"
+	reasonCrash    = "this server stopped without saving its history"
+	reasonReplaced = "the state was restored, or this server fell behind"
+	reasonStorm    = "the changes came faster than the history records them"
+	reasonEvicted  = "the history was full, and this part was its largest"
+	reasonDisk     = "the disk was full or failed"
+	reasonDamage   = "a file of the history was damaged"
+	reasonMany     = "the history had too many gaps to list"
+)
+
+// gap is a stored Gap. The zero stream stands for all streams.
+type gap struct {
+	stream
+	From   time.Time `json:"from"`
+	Until  time.Time `json:"until"`
+	Reason string    `json:"reason"`
+}
+
+// withGap adds g, or extends a gap that g continues. A full list merges its two oldest gaps.
+func withGap(gaps []gap, g gap) []gap {
+	for i, old := range slices.Backward(gaps) {
+		if old.stream == g.stream && old.Reason == g.Reason && (g.Reason == reasonEvicted || g.From.Sub(old.Until) <= flushEvery) {
+			gaps[i].From, gaps[i].Until = earlier(old.From, g.From), later(old.Until, g.Until)
+			return gaps
+		}
+	}
+	if len(gaps) >= maxGaps {
+		a, b := gaps[0], gaps[1]
+		gaps = slices.Replace(gaps, 0, 2, gap{From: earlier(a.From, b.From), Until: later(a.Until, b.Until), Reason: reasonMany})
+	}
+	return append(gaps, g)
+}
+
+// gapOf covers lines that are lost.
+func gapOf(s stream, lines []string, reason string) gap {
+	var lost segment
+	for _, line := range lines {
+		lost.index(line)
+	}
+	return gap{s, lost.oldest, lost.newest, reason}
+}
+
+func (g gap) shown(begins time.Time) Gap {
+	types := slices.DeleteFunc(slices.Clone(allTypes), func(t Type) bool { return !g.Class.has(t) })
+	return Gap{later(g.From, begins).UTC(), g.Until.UTC(), g.Namespace, types, g.Reason}
+}
+
+func (g gap) within(other gap) bool {
+	return g.stream == other.stream && !g.From.Before(other.From) && !g.Until.After(other.Until)
+}

@@ -1,0 +1,143 @@
+package changes
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+const (
+	// batchEvery is the shortest time between two batches, and idleEvery the longest.
+	batchEvery = 100 * time.Millisecond
+	idleEvery  = 2 * time.Second
+	// maxDelay is how long after a change the recorder may still date it by the clock.
+	maxDelay = 10 * time.Second
+)
+
+const (
+	events     = "events"
+	namespaces = "namespaces"
+	nodes      = "nodes"
+	pods       = "pods"
+)
+
+// unrecorded resources are the bookkeeping of programs.
+var unrecorded = []string{"leases.coordination.k8s.io", "endpoints", "endpointslices.discovery.k8s.io", "controllerrevisions.apps",
+	"csistoragecapacities.storage.k8s.io", "csinodes.storage.k8s.io", "volumeattachments.storage.k8s.io", "resourceslices.resource.k8s.io",
+	"podcertificaterequests.certificates.k8s.io", kinds.IPAddresses, copies.Store}
+
+// recorder turns the store's events into records. It belongs to one goroutine.
+type recorder struct {
+	Config
+	journal   *journal
+	resources []string
+	budget    budget
+	departed  departed
+	// revision and seen are those of progress.
+	revision uint64
+	seen     time.Time
+	// The health of all apps is checked at checkDue, unless that is zero, but not before checkAllowed.
+	checkDue, checkAllowed time.Time
+}
+
+func newRecorder(c Config, j *journal) *recorder {
+	r := &recorder{Config: c, journal: j, resources: []string{namespaces, kinds.CustomObjects}, checkDue: time.Now()}
+	for _, k := range c.Kinds.All() {
+		if name := k.StoredAs(); name != namespaces && !slices.Contains(unrecorded, name) {
+			r.resources = append(r.resources, name)
+		}
+	}
+	return r
+}
+
+func (r *recorder) run(ctx context.Context) {
+	if !r.catchUp(ctx) {
+		return
+	}
+	r.revision, r.seen = r.Store.View().Revision(), time.Now()
+	select {
+	case <-r.journal.loaded:
+	case <-ctx.Done():
+		return
+	}
+	if p := r.journal.position(); p.Revision == 0 {
+		r.journal.locked(func() { r.journal.progress.Begins = r.seen })
+	} else {
+		r.revision, r.seen = min(p.Revision, r.revision), later(p.Seen, p.Begins)
+	}
+	for r.step(); r.await(ctx); {
+		r.step()
+	}
+	if r.isCurrent() {
+		r.step()
+	}
+}
+
+// await returns when the next batch is due, and the store is current. It returns false once ctx has ended.
+func (r *recorder) await(ctx context.Context) bool {
+	sleep.For(ctx, batchEvery)
+	patience := idleEvery
+	if !r.checkDue.IsZero() {
+		patience = min(patience, time.Until(later(r.checkDue, r.checkAllowed)))
+	}
+	idle, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	_ = r.Store.WaitRevision(idle, r.revision+1) // an empty batch notes that the server is still in touch
+	return ctx.Err() == nil && (r.isCurrent() || r.catchUp(ctx))
+}
+
+func (r *recorder) isCurrent() bool {
+	leader, _, _ := r.Cluster.Leader()
+	return leader != "" && !r.isLate()
+}
+
+// isLate asks the wall clock, which also runs while a machine is suspended.
+func (r *recorder) isLate() bool { return time.Since(r.seen.Round(0)) > maxDelay }
+
+func (r *recorder) catchUp(ctx context.Context) bool {
+	for r.Cluster.Linearize(ctx) != nil {
+		if !sleep.For(ctx, time.Second) {
+			return false
+		}
+	}
+	return true
+}
+
+// step records the changes since the last step.
+func (r *recorder) step() {
+	b := &batch{recorder: r, view: r.Store.View(), now: time.Now(), late: r.isLate(), skipped: map[stream]string{}}
+	b.record()
+	for s, reason := range b.skipped {
+		r.journal.addGap(gap{s, r.seen, b.now, reason})
+	}
+	r.revision, r.seen = b.view.Revision(), b.now
+	r.journal.locked(func() { r.journal.progress.Revision, r.journal.progress.Seen = r.revision, r.seen })
+}
+
+// eventsUpTo returns the new events in their order, and whether the store still had all of them.
+func (r *recorder) eventsUpTo(revision uint64) (all []fsm.Event, complete bool) {
+	if revision == r.revision {
+		return nil, true
+	}
+	complete = true
+	for _, resource := range r.resources {
+		var some []fsm.Event
+		watch, err := r.Store.Watch(resource, "", r.revision)
+		if err == nil {
+			some, err = watch.Poll()
+		}
+		if err != nil && resource == namespaces { // any other event may belong to the predecessor of its namespace
+			return nil, false
+		}
+		all, complete = append(all, some...), complete && err == nil
+	}
+	all = slices.DeleteFunc(all, func(e fsm.Event) bool { return e.Object.Revision > revision })
+	slices.SortFunc(all, func(a, b fsm.Event) int { return cmp.Compare(a.Object.Revision, b.Object.Revision) })
+	return all, complete
+}

@@ -1,0 +1,118 @@
+package changes
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+// expirySlack is how long an expired record stays in a file with newer records. Queries do not return it.
+const expirySlack = 24 * time.Hour
+
+// evict removes files until the bounds hold.
+func (a *archive) evict() error {
+	for {
+		total, weight := 0, (*segment).onDisk
+		for _, s := range a.segments {
+			total += s.onDisk()
+		}
+		if len(a.segments) > maxFiles {
+			weight = func(*segment) int { return 1 }
+		} else if total <= maxDisk {
+			return nil
+		}
+		v := a.view()
+		owners := map[stream]string{}
+		namespace := heaviest(a.segments, weight, func(s *segment) string {
+			if _, known := owners[s.stream]; !known {
+				owners[s.stream] = s.account(v)
+			}
+			return owners[s.stream]
+		})
+		oldest := heaviest(namespace, weight, func(s *segment) typeSet { return s.Class })[0]
+		a.addGap(gap{oldest.stream, oldest.oldest, oldest.newest, reasonEvicted})
+		if err := a.remove(oldest); err != nil {
+			return err
+		}
+	}
+}
+
+// account names the share of the disk that a stream counts for. All deleted namespaces have one share together.
+func (s stream) account(v fsm.View) string {
+	if uid, exists := namespaceUID(v, s.Namespace); !exists || uid != s.UID {
+		return "(deleted)"
+	}
+	return s.Namespace
+}
+
+// heaviest returns the group of segments with the largest weight.
+func heaviest[K comparable](all []*segment, weight func(*segment) int, group func(*segment) K) []*segment {
+	sums := map[K]int{}
+	for _, s := range all {
+		sums[group(s)] += weight(s)
+	}
+	most := largest(sums, func(n int) int { return n })
+	return slices.DeleteFunc(slices.Clone(all), func(s *segment) bool { return group(s) != most })
+}
+
+func (a *archive) remove(s *segment) error {
+	a.locked(func() { a.segments = slices.DeleteFunc(a.segments, func(other *segment) bool { return other == s }) })
+	return os.RemoveAll(a.path(s.number))
+}
+
+// tidy drops expired records, and encrypts the files of an older key again. It pauses when a flush is due.
+func (a *archive) tidy(ctx context.Context) (err error) {
+	expiry, key := time.Now().Add(-retention), a.keys.Ring().Primary()
+	overdue := expiry.Add(-expirySlack)
+	a.locked(func() {
+		a.progress.Gaps = slices.DeleteFunc(a.progress.Gaps, func(g gap) bool { return g.Until.Before(expiry) })
+	})
+	for _, s := range slices.Clone(a.segments) {
+		switch {
+		case s.newest.Before(expiry):
+			err = cmp.Or(err, a.remove(s))
+		case s.ring.Primary() != key || s.oldest.Before(overdue):
+			if err = cmp.Or(err, a.rewrite(s, expiry)); ctx.Err() != nil || len(a.filling) > 0 {
+				return err
+			}
+		}
+	}
+	return err
+}
+
+func (a *archive) rewrite(s *segment, expiry time.Time) error {
+	c, damage := a.read(s.ring, s.number, expiry)
+	if damage != nil && !s.closed {
+		a.addGap(gap{s.stream, s.oldest, s.newest, reasonDamage})
+	}
+	var kept strings.Builder
+	var r record
+	for line := range strings.Lines(string(c.lines)) {
+		if r.parse(line); !r.Time.Before(expiry) {
+			kept.WriteString(line)
+		}
+	}
+	return cmp.Or(damage, a.replace(s, kept.String()))
+}
+
+// replace makes the lines the whole content of a file, under the primary key.
+func (a *archive) replace(s *segment, lines string) error {
+	if lines == "" {
+		return a.remove(s)
+	}
+	next := &segment{stream: s.stream, number: s.number, ring: a.keys.Ring()}
+	data, err := a.extend(next, lines)
+	if err == nil {
+		err = datadir.Put(a.path(s.number), data)
+	}
+	if err == nil {
+		a.publish(next)
+	}
+	return err
+}

@@ -1,0 +1,164 @@
+package changes
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+	"unique"
+
+	"k8s.io/apimachinery/pkg/util/json"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/auth/rights"
+)
+
+// maxAnswerDiffs bounds the diffs of one Page, in bytes.
+const maxAnswerDiffs = 1 << 20
+
+// search answers one query for one user. It keeps only the newest matches.
+type search struct {
+	query
+	view fsm.View
+	may  rights.May
+	// named is the query's object, which the user may read.
+	named fsm.Key
+
+	found []*record
+	// cut is the newest match that does not fit into the answer.
+	cut *record
+}
+
+// search reads the newest files first, and stops when older files cannot change the answer.
+func (h *History) search(ctx context.Context, s *search) (Page, error) {
+	expiry := time.Now().Add(-retention)
+	s.since = later(s.since, expiry)
+	buffers, segments := h.journal.sources(s.since)
+	for _, streams := range buffers {
+		for from, b := range streams {
+			if s.needs(b.newest) && s.covers(from) {
+				s.scan(from, b.lines)
+			}
+		}
+	}
+	segments = slices.DeleteFunc(segments, func(file *segment) bool { return !s.mayMatch(file) })
+	slices.SortFunc(segments, func(a, b *segment) int { return b.newest.Compare(a.newest) })
+	for _, file := range segments {
+		if !s.needs(file.newest) || ctx.Err() != nil {
+			break
+		}
+		if s.covers(file.stream) && s.mayReadSome(file) {
+			s.scan(file.stream, h.lines(file, s.since))
+		}
+	}
+	p := h.journal.position()
+	return s.page(later(p.Begins, expiry), p.Gaps), ctx.Err()
+}
+
+// lines reads a file, which the archive may extend, replace or remove meanwhile.
+func (h *History) lines(file *segment, since time.Time) []string {
+	c, err := h.folder.read(file.ring, file.number, since)
+	if errors.Is(err, encryption.ErrUnknownKey) {
+		c, err = h.folder.read(h.cfg.Keys.Ring(), file.number, since)
+	}
+	if growing := errors.Is(err, errTorn) && c.size > file.size; err != nil && !growing && !file.closed {
+		lost := gap{file.stream, file.oldest, file.newest, reasonDamage}
+		_, current := h.journal.sources(file.newest)
+		if slices.Contains(current, file) && !slices.ContainsFunc(h.journal.position().Gaps, lost.within) {
+			h.cfg.Log.Warn("a file of the history of changes is unreadable", "file", h.folder.path(file.number), "error", err)
+			h.journal.addGap(lost)
+		}
+	}
+	return slices.Collect(strings.Lines(string(c.lines)))
+}
+
+func (s *search) needs(newest time.Time) bool {
+	return !newest.Before(s.since) && (s.cut == nil || !newest.Before(s.cut.Time))
+}
+
+// covers reports whether the query concerns a stream. No query concerns the predecessor of a recreated namespace.
+func (s *search) covers(from stream) bool {
+	if !selects(s.Namespace, from.Namespace) || s.types&from.Class == 0 {
+		return false
+	}
+	uid, exists := namespaceUID(s.view, from.Namespace)
+	return !exists || uid == from.UID
+}
+
+func (s *search) mayList(resource string, in stream) bool {
+	return s.may("list", fsm.Key{Resource: resource}) ||
+		resource != namespaces && s.may("list", fsm.Key{Resource: resource, Namespace: in.Namespace})
+}
+
+func (s *search) mayReadSome(file *segment) bool {
+	return s.named.Name != "" || len(file.guards) == maxGuards ||
+		slices.ContainsFunc(file.guards, func(guard unique.Handle[string]) bool { return s.mayList(guard.Value(), file.stream) })
+}
+
+func (s *search) mayRead(from stream, r *record) bool {
+	return r.Type != Event && s.named == fsm.Key{Resource: r.Resource, Namespace: r.Namespace, Name: r.Name} || s.mayList(r.guard(), from)
+}
+
+func (s *search) scan(from stream, lines []string) {
+	var r record
+	for _, line := range slices.Backward(lines) {
+		if r.parse(line); s.needs(r.Time) && s.matches(&r) && s.mayRead(from, &r) {
+			s.keep(&r)
+		}
+	}
+	size := 0
+	for i, r := range s.found {
+		if size += len(r.diff); size > maxAnswerDiffs {
+			s.cutAt(i)
+			break
+		}
+	}
+}
+
+// keep inserts a copy of the record, so that the answer does not hold whole files in memory.
+func (s *search) keep(r *record) {
+	i, twice := slices.BinarySearchFunc(s.found, r, newestFirst)
+	if twice || s.cut != nil && newestFirst(r, s.cut) >= 0 {
+		return
+	}
+	if !s.fields {
+		r.diff = ""
+	}
+	kept := new(record)
+	kept.parse(r.line())
+	if s.found = slices.Insert(s.found, i, kept); len(s.found) > s.limit {
+		s.cutAt(s.limit)
+	}
+}
+
+func (s *search) cutAt(i int) {
+	s.cut = s.found[i]
+	s.found = slices.Delete(s.found, i, len(s.found))
+}
+
+func (s *search) page(begins time.Time, gaps []gap) Page {
+	page := Page{Begins: begins.UTC(), Changes: make([]Change, len(s.found)), More: s.cut != nil}
+	for i, r := range s.found {
+		if r.ID = r.id(); r.diff != "" {
+			_ = json.Unmarshal([]byte(r.diff), &r.Fields) // encodeFields wrote it
+		}
+		page.Changes[i] = r.Change
+	}
+	for _, g := range gaps {
+		if s.overlaps(g.From, g.Until) && s.needs(g.Until) && !g.Until.Before(begins) && s.mayKnow(g.stream) {
+			page.Gaps = append(page.Gaps, g.shown(begins))
+		}
+		if g.Reason == reasonEvicted && g.Class == writes && s.Namespace != "" && s.mayKnow(g.stream) {
+			page.Begins = later(page.Begins, g.Until.UTC())
+		}
+	}
+	return page
+}
+
+// mayKnow reports whether the answer names the gaps of a stream.
+func (s *search) mayKnow(of stream) bool {
+	return of == stream{} || s.covers(of) &&
+		(s.named.Name != "" && s.named.Namespace == of.Namespace || s.mayList(pods, of) || s.Resource != "" && s.mayList(s.Resource, of))
+}
