@@ -112,6 +112,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
 	follower := newFollower(cfg, m, renewal)
 	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
+	recordChanges := serveChanges(cfg, m, users.authz, own)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -141,6 +142,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		issuers.Run,
 		reporter.Run,
 		customKinds.Run,
+		recordChanges,
 		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
 		memory.ForServer().Run,
 	}
