@@ -15,6 +15,10 @@ import (
 
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/agent/sites"
+	"github.com/holt-project/holt/agent/stats"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/pki"
 )
 
@@ -32,6 +36,17 @@ func metrics(cfg *Config, self member, w *workloads, parts ...prometheus.Collect
 	// The process of sites must not fail the whole scrape, as with a series that it sends twice.
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, ErrorHandling: promhttp.ContinueOnError,
 		ErrorLog: scrapeLog{cfg.Log}})
+}
+
+// statsHandler serves the measurements of the node, and the samples for the servers' history.
+func statsHandler(meter *stats.Meter, services *proxy.Proxy, routes *sites.Sites, log *slog.Logger) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", meter.Handler())
+	mux.Handle(nodestats.SamplePath, stats.NewSampler(meter.Summary, func() ([]nodestats.Counter, error) {
+		counters, err := routes.Counters()
+		return append(counters, services.Counters()...), err
+	}, log))
+	return mux
 }
 
 func info(name, what string, labels prometheus.Labels) prometheus.Collector {

@@ -2,12 +2,15 @@ package proxy
 
 import (
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
 // failure is a reason why a client was not served, or was served only by a later backend.
@@ -28,6 +31,7 @@ var connectBuckets = [...]time.Duration{250 * time.Microsecond, time.Millisecond
 // stats counts the traffic of a Service, or of a pod's host ports. A UDP session counts as a connection.
 type stats struct {
 	name                types.NamespacedName
+	id                  uint64 // see nodestats.Counter
 	active              atomic.Int64
 	total               atomic.Uint64
 	toBackend, toClient atomic.Uint64 // bytes
@@ -46,7 +50,7 @@ func (s *stats) connected(after time.Duration) {
 func (p *Proxy) statsFor(name types.NamespacedName) *stats {
 	s := p.inheritedStats[name]
 	if s == nil {
-		s = &stats{name: name}
+		s = &stats{name: name, id: rand.Uint64()}
 	}
 	if p.inheritedStats != nil {
 		p.inheritedStats[name] = s
@@ -145,4 +149,21 @@ func (p *Proxy) usedStats() []*stats {
 		all = append(all, s)
 	}
 	return slices.DeleteFunc(all, func(s *stats) bool { return s.total.Load() == 0 })
+}
+
+// Counters returns the connections and failures of each Service that has had a client on this node.
+func (p *Proxy) Counters() (all []nodestats.Counter) {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	for name, s := range p.services {
+		t := nodestats.Traffic{Total: s.stats.total.Load()}
+		for _, reason := range []failure{noBackend, denied, overLimit} { // after a failed dial, another backend may serve the client
+			t.Failed += s.stats.failures[reason].Load()
+		}
+		if t.Total+t.Failed > 0 {
+			t.Target = nodestats.Target{Kind: nodestats.KindService, Namespace: name.Namespace, Name: name.Name}
+			all = append(all, nodestats.Counter{ID: s.stats.id, Traffic: t})
+		}
+	}
+	return all
 }

@@ -113,6 +113,9 @@ func TestServiceThatIsItsOwnBackend(t *testing.T) {
 	h.set(loadBalancer(corev1.LoadBalancerIngress{IP: "192.0.2.1"}), endpoints)
 	wantRefused(t, outside, nodePortAddr)
 	h.awaitMetric(t, "failures_total shop dial web", 1)
+	if c := h.proxy.Counters(); len(c) != 1 || c[0].ID == 0 || c[0].Name != "web" || c[0].Total == 0 || c[0].Failed != 1 {
+		t.Errorf("the counters are %+v", c)
+	}
 	serveText(t, h.NS, ":80", "the pod in the host's network")
 	wantAnswer(t, outside, nodePortAddr, "the pod in the host's network")
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -91,6 +92,9 @@ func TestAccessLogAndMetricsReachTheAgent(t *testing.T) {
 	f.expect("h/x -> 200 a")
 	if line := <-lines; !strings.HasSuffix(line, "\"GET /x HTTP/1.1\" 200 4\n") {
 		t.Errorf("the access log has %q", line)
+	}
+	if c, err := f.sites.Counters(); err != nil || len(c) != 1 || c[0].ID == 0 || c[0].Name != "i" || c[0].Total != 1 || slices.Max(c[0].Latency[:]) != 1 {
+		t.Errorf("the counters are %+v, %v", c, err)
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(f.sites)

@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -225,6 +226,14 @@ func (s *Sites) Collect(out chan<- prometheus.Metric) {
 	if p := s.process.Load(); p != nil {
 		p.Collect(out)
 	}
+}
+
+// Counters returns the requests of all routes that the node serves.
+func (s *Sites) Counters() ([]nodestats.Counter, error) {
+	if p := s.process.Load(); p != nil {
+		return p.Counters()
+	}
+	return nil, nil
 }
 
 func send[T any](ctx context.Context, c chan<- T, value T) {

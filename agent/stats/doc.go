@@ -1,6 +1,7 @@
 // Package stats measures the resource usage of the node and its pods, and serves it.
 //
 //	GET /stats/summary      the summary, see internal/contract/nodestats; servers add ?only_cpu_and_memory=true
+//	GET /stats/sample       use and traffic since a server's previous request, for the history of metrics (Sampler)
 //	GET /metrics/resource   CPU and memory for Prometheus, under the kubelet's names
 //	GET /metrics/cadvisor   containers and the links of pods, under cAdvisor's names and labels
 //	Meter.Collect           the volumes of claims, for /metrics

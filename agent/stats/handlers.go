@@ -29,7 +29,7 @@ func (m *Meter) Handler() http.Handler {
 }
 
 func (m *Meter) summary(w http.ResponseWriter, r *http.Request) {
-	s := m.latest().Summary
+	s := m.Summary()
 	if r.URL.Query().Get("only_cpu_and_memory") != "true" {
 		s = m.fullSummary()
 	}

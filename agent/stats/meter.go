@@ -81,6 +81,14 @@ type reading struct {
 	cpu time.Duration
 }
 
+// rateSince returns billionths of a processor, or nil if the sum has fallen or no time has passed.
+func (r reading) rateSince(before reading) *uint64 {
+	if r.cpu < before.cpu || !r.at.After(before.at) {
+		return nil
+	}
+	return new(uint64(float64(r.cpu-before.cpu) / float64(r.at.Sub(before.at)) * float64(time.Second)))
+}
+
 // New makes a Meter; it measures nothing before Run.
 func New(cfg Config, log *slog.Logger) *Meter {
 	if cfg.Interval <= 0 {
@@ -120,6 +128,9 @@ func (m *Meter) latest() *measurement {
 	}
 	return m.last
 }
+
+// Summary returns a measurement that is at most an interval old. The caller must not change it.
+func (m *Meter) Summary() *nodestats.Summary { return m.latest().Summary }
 
 // Look measures everything now, without rates. What pods have on the disk is as it was read last: that takes time.
 func (m *Meter) Look() *nodestats.Summary {
@@ -262,9 +273,8 @@ func (r *round) cpu(key string, sum time.Duration) *nodestats.CPU {
 	r.sums[key] = now
 	total := uint64(sum)
 	out := &nodestats.CPU{Time: metav1.NewTime(now.at), UsageCoreNanoSeconds: &total}
-	if before, ok := r.before[key]; ok && now.cpu >= before.cpu && now.at.After(before.at) {
-		rate := uint64(float64(now.cpu-before.cpu) / float64(now.at.Sub(before.at)) * float64(time.Second))
-		out.UsageNanoCores = &rate
+	if before, ok := r.before[key]; ok {
+		out.UsageNanoCores = now.rateSince(before)
 	}
 	return out
 }

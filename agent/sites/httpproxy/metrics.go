@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -18,7 +19,7 @@ import (
 const maxSeries = 64
 
 var (
-	latencyBounds = [...]float64{.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
+	latencyBounds = nodestats.LatencyBounds
 	knownMethods  = []string{"GET", "POST", "HEAD", "PUT", "PATCH", "DELETE", "OPTIONS"}
 )
 
@@ -36,6 +37,7 @@ type seriesLabels struct {
 // routeStats counts the requests of a route for as long as successive tables have the route.
 type routeStats struct {
 	labels routeLabels
+	id     uint64 // see nodestats.Counter
 
 	mu     sync.Mutex
 	series []series
@@ -174,8 +176,8 @@ func (s scrape) routes(t *table) {
 	atBackend := s.desc("response_duration_seconds", "Time from asking the backend to the end of the answer.", names...)
 	received := s.desc("request_size", "Bytes of requests, with their headers.", names...)
 	sent := s.desc("response_size", "Bytes of the bodies of answers.", names...)
-	distinct := map[*routeStats]bool{t.unmatched: true}
-	t.eachRoute(func(r route) { distinct[r.stats] = true })
+	distinct := t.routeStats()
+	distinct[t.unmatched] = true
 	for stats := range distinct {
 		route := stats.labels
 		stats.mu.Lock()

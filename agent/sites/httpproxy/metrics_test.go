@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,6 +49,28 @@ func TestMetrics(t *testing.T) {
 		stats.find(seriesLabels{method: "GET", status: status})
 	}
 	equal(t, "series of one route", len(stats.series), maxSeries+8)
+}
+
+func TestOwnAnswersCountAsErrorsOfTheirRoute(t *testing.T) {
+	s := newSite(t, Config{})
+	s.pods("web", echo(""))
+	s.route(&routing.Rule{Match: routing.Match{Path: "/idle"}, Backends: to("web")},
+		&routing.Rule{Match: routing.Match{Path: "/down"}, Backends: to("nobody")}, &routing.Rule{Match: routing.Match{Path: "/up"}, Backends: to("web")})
+	s.get("/up/chosen").want(200)
+	s.get("/down").want(503)
+	s.get("/chosen").want(404)
+	const overload = 1 << 30
+	s.proxy.clients.inFlight.Add(overload)
+	s.get("/up").want(503)
+	s.get("/chosen").want(503)
+	s.proxy.clients.inFlight.Add(-overload)
+	eventually(t, "the requests end", func() bool { return s.proxy.clients.inFlight.Load() == 0 })
+	var got []string
+	for c := range s.proxy.Counters() {
+		got = append(got, fmt.Sprint(c.Host, c.Path, " ", c.Total, c.Failed))
+	}
+	slices.Sort(got)
+	equal(t, "counters", strings.Join(got, ", "), "a.test/down 1 1, a.test/idle 0 0, a.test/up 2 1")
 }
 
 func TestAccessLog(t *testing.T) {

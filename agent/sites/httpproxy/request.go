@@ -87,6 +87,9 @@ func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Write
 		stats = r.route.stats
 		r.serveInShare(r.route.rule)
 	}
+	if r.route == nil && r.status == http.StatusServiceUnavailable {
+		stats = r.statsOfOverload(t)
+	}
 	r.out.body.finish()
 	end := time.Now()
 	stats.observe(r, end)

@@ -2,6 +2,7 @@ package httpproxy
 
 import (
 	"crypto/x509"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -115,7 +116,7 @@ func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
 		}
 		labels := routeLabels{rs.Source, spec.Name, rs.Match.Path}
 		if c.stats[labels] == nil {
-			c.stats[labels] = &routeStats{labels: labels}
+			c.stats[labels] = &routeStats{labels: labels, id: rand.Uint64()}
 		}
 		h.routes = append(h.routes, route{c.rules[rs], c.stats[labels], h, h.key != "" && h.key[0] != '.'})
 	}

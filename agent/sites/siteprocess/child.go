@@ -94,7 +94,9 @@ func (c *child) obey(drain func()) error {
 		case o.Client:
 			err = c.take(file)
 		case o.Scrape:
-			go c.writeMetrics(file)
+			go c.answer(file, c.writeMetrics)
+		case o.Counters:
+			go c.answer(file, c.writeCounters)
 		case o.Dialed != nil:
 			c.dialer.finish(*o.Dialed, file)
 		case o.Drain:

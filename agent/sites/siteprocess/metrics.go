@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -38,23 +39,32 @@ type sample struct {
 	Buckets    map[float64]uint64
 }
 
-// writeMetrics answers a scrape, in the child.
-func (c *child) writeMetrics(socket *os.File) {
+// question is an order with the descriptor of the socket for its answer.
+type question struct {
+	order order
+	fd    int
+}
+
+// answer runs in the child.
+func (c *child) answer(socket *os.File, write func(*cbor.Encoder)) {
 	conn, err := connOf(socket)
 	if err != nil {
 		c.log.Warn("the metrics of sites cannot be sent", "error", err)
 		return
 	}
 	defer conn.Close()
+	out := bufio.NewWriter(conn)
+	defer out.Flush()
+	write(cbor.NewEncoder(out))
+}
+
+func (c *child) writeMetrics(encoder *cbor.Encoder) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(c.proxy.Collector())
 	families, err := registry.Gather()
 	if err != nil {
 		c.log.Warn("some metrics of sites are left out", "error", err)
 	}
-	out := bufio.NewWriter(conn)
-	defer out.Flush()
-	encoder := cbor.NewEncoder(out)
 	for _, f := range families {
 		for _, m := range f.Metric {
 			s := sample{Name: f.GetName(), Help: f.GetHelp(), Labels: map[string]string{}}
@@ -95,19 +105,28 @@ func (s *Supervisor) Collect(out chan<- prometheus.Metric) {
 }
 
 func (s *Supervisor) scrape(out chan<- prometheus.Metric) error {
-	conn, theirs, err := socketPair()
+	conn, err := s.ask(order{Scrape: true}, scrapeTimeout)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	_ = conn.SetReadDeadline(time.Now().Add(scrapeTimeout)) // the socket is open
-	select {
-	case s.scrapes <- theirs:
-	case <-time.After(scrapeTimeout):
-		closeFD(theirs)
-		return os.ErrDeadlineExceeded
-	}
 	return readSamples(conn, s.output.unwritten.Load(), out)
+}
+
+// ask returns the socket on which the child answers the order.
+func (s *Supervisor) ask(o order, timeout time.Duration) (net.Conn, error) {
+	conn, theirs, err := socketPair()
+	if err != nil {
+		return nil, err
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // the socket is open
+	select {
+	case s.questions <- question{o, theirs}:
+		return conn, nil
+	case <-time.After(timeout):
+		closeFD(theirs)
+		return nil, errors.Join(os.ErrDeadlineExceeded, conn.Close())
+	}
 }
 
 // readSamples adds the lines that the agent could not write to those that the child has dropped.

@@ -119,8 +119,8 @@ func (n *session) write(ctx context.Context) error {
 		select {
 		case <-n.wake:
 			err = n.sync()
-		case fd := <-n.scrapes:
-			err = n.pass(order{Scrape: true}, fd)
+		case q := <-n.questions:
+			err = n.pass(q.order, q.fd)
 		case d := <-n.dialed:
 			err = n.pass(order{Dialed: &d.result}, d.fd)
 		case <-stop:

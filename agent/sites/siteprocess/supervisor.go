@@ -57,10 +57,10 @@ type listener struct{ fd int }
 
 // Supervisor holds what the child must serve. Its setters return at once.
 type Supervisor struct {
-	cfg     Config
-	wake    chan struct{}
-	scrapes chan int // descriptors for the child
-	output  output
+	cfg       Config
+	wake      chan struct{}
+	questions chan question
+	output    output
 
 	mu        sync.Mutex
 	state     State
@@ -80,7 +80,7 @@ type Supervisor struct {
 
 // New starts nothing yet.
 func New(cfg Config) *Supervisor {
-	return &Supervisor{cfg: cfg, wake: make(chan struct{}, 1), scrapes: make(chan int), progressed: make(chan struct{}),
+	return &Supervisor{cfg: cfg, wake: make(chan struct{}, 1), questions: make(chan question), progressed: make(chan struct{}),
 		output: output{log: cfg.Log, accessLog: cfg.AccessLog}, state: State{Table: &routing.Table{}},
 		endpoints: map[routing.EndpointsKey][]netip.AddrPort{}, stale: map[routing.EndpointsKey]bool{}, listeners: map[uint16]*listener{}}
 }

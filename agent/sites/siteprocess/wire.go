@@ -21,12 +21,13 @@ import (
 
 // order is a message of the agent. It has one field set.
 type order struct {
-	Update *update     `cbor:",omitempty"`
-	Listen uint16      `cbor:",omitempty"` // the port of the listener that comes with the message
-	Client bool        `cbor:",omitempty"` // a client's connection comes with the message
-	Scrape bool        `cbor:",omitempty"` // a socket for the metrics comes with the message
-	Dialed *dialResult `cbor:",omitempty"` // the connection comes with the message
-	Drain  bool        `cbor:",omitempty"`
+	Update   *update     `cbor:",omitempty"`
+	Listen   uint16      `cbor:",omitempty"` // the port of the listener that comes with the message
+	Client   bool        `cbor:",omitempty"` // a client's connection comes with the message
+	Scrape   bool        `cbor:",omitempty"` // a socket for the metrics comes with the message
+	Counters bool        `cbor:",omitempty"` // a socket for the counters comes with the message
+	Dialed   *dialResult `cbor:",omitempty"` // the connection comes with the message
+	Drain    bool        `cbor:",omitempty"`
 }
 
 // update has the changes since the last update. An entry without data removes its key.

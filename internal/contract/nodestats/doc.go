@@ -1,3 +1,4 @@
-// Package nodestats is the wire format of a node's /stats/summary, which agents write and servers read. It is the
-// subset of Kubernetes' Summary (stats/v1alpha1) that Holt measures, with the same field names.
+// Package nodestats has the wire formats of a node's measurements, which agents write and servers read.
+// Summary is the subset of Kubernetes' Summary (stats/v1alpha1) that Holt measures, with the same field names.
+// Sample is Holt's own, for the history of metrics.
 package nodestats

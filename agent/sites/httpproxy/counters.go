@@ -1,0 +1,63 @@
+package httpproxy
+
+import (
+	"iter"
+
+	"github.com/holt-project/holt/internal/contract/nodestats"
+)
+
+// overloadMatching bounds the work of regular expressions for a request that an overloaded node refuses.
+const overloadMatching = quickMatching / 64
+
+// Counters yields the requests of each route of the table. Requests that match no route are left out.
+func (p *Proxy) Counters() iter.Seq[nodestats.Counter] {
+	return func(yield func(nodestats.Counter) bool) {
+		for stats := range p.table.Load().routeStats() {
+			if !yield(stats.counter()) {
+				return
+			}
+		}
+	}
+}
+
+func (t *table) routeStats() map[*routeStats]bool {
+	distinct := map[*routeStats]bool{}
+	t.eachRoute(func(r route) { distinct[r.stats] = true })
+	return distinct
+}
+
+func (s *routeStats) counter() nodestats.Counter {
+	c, source := nodestats.Counter{ID: s.id}, s.labels.source
+	c.Target = nodestats.Target{Kind: source.Kind, Namespace: source.Namespace, Name: source.Name, Host: s.labels.host, Path: s.labels.path}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.series {
+		one := &s.series[i]
+		c.Total += one.requests
+		if one.labels.status/100 == 5 {
+			c.Failed += one.requests
+		}
+		for bucket, n := range one.total.counts {
+			c.Latency[bucket] += n
+		}
+	}
+	return c
+}
+
+// statsOfOverload returns the counters for a request that got 503 before its route was known.
+// If the matching is too expensive, the request counts for the route at which the matching stops.
+func (r *request) statsOfOverload(t *table) *routeStats {
+	l, work := t.port(r.conn.local).listener(r.host), 0
+	if l == nil {
+		return t.unmatched
+	}
+	found := l.route(r.host, func(candidate *rule) bool {
+		m := &candidate.matcher
+		work += m.size * m.inputLength(r)
+		return work > overloadMatching || m.matches(r)
+	})
+	if found == nil {
+		return t.unmatched
+	}
+	return found.stats
+}

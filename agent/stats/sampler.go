@@ -1,0 +1,146 @@
+package stats
+
+import (
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/nodestats"
+)
+
+const (
+	maxReaders    = 16
+	maxReaderName = 64
+)
+
+// Sampler serves nodestats.SamplePath. It remembers each server's previous counters, so a server keeps no counters of any node.
+type Sampler struct {
+	summary  func() *nodestats.Summary
+	counters func() ([]nodestats.Counter, error)
+	log      *slog.Logger
+	started  time.Time
+
+	mu      sync.Mutex
+	readers map[string]*reader // guarded by mu
+}
+
+// reader has the counters at a server's previous request.
+type reader struct {
+	asked   time.Time
+	cpu     map[types.UID]reading // the node has the empty UID
+	counted time.Time
+	traffic map[nodestats.Target]nodestats.Counter // only those above zero; nil before the first
+}
+
+// NewSampler is called when the agent starts. counters returns all counters of traffic, or an error.
+func NewSampler(summary func() *nodestats.Summary, counters func() ([]nodestats.Counter, error), log *slog.Logger) *Sampler {
+	return &Sampler{summary: summary, counters: counters, log: log, started: time.Now(), readers: map[string]*reader{}}
+}
+
+func (s *Sampler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	name := query.Get("reader")
+	if name == "" || len(name) > maxReaderName {
+		http.Error(w, "give the parameter reader, with at most 64 bytes", http.StatusBadRequest)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	if err := json.NewEncoder(w).Encode(s.sample(name, query.Get("idle") == "true")); err != nil {
+		s.log.Debug("answer with a sample", "error", err)
+	}
+}
+
+func (s *Sampler) sample(name string, idle bool) *nodestats.Sample {
+	summary := s.summary()
+	counters, err := s.counters()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.reader(name)
+	out := r.use(summary)
+	if err != nil {
+		s.log.Warn("the history of metrics misses this node's traffic", "error", err)
+		return out
+	}
+	window, started := time.Since(r.counted), r.traffic == nil
+	if traffic := r.advance(counters, idle); window <= nodestats.MaxWindow {
+		out.Window, out.Started, out.Traffic = window, started, traffic
+	}
+	return out
+}
+
+func (s *Sampler) reader(name string) *reader {
+	maps.DeleteFunc(s.readers, func(_ string, r *reader) bool { return time.Since(r.asked) > nodestats.MaxWindow })
+	if s.readers[name] == nil {
+		if len(s.readers) == maxReaders {
+			byAge := func(a, b string) int { return s.readers[a].asked.Compare(s.readers[b].asked) }
+			delete(s.readers, slices.MinFunc(slices.Collect(maps.Keys(s.readers)), byAge))
+		}
+		s.readers[name] = &reader{counted: s.started}
+	}
+	s.readers[name].asked = time.Now()
+	return s.readers[name]
+}
+
+// use averages the CPU over the time since the previous request. A summary's own rates may cover only ten seconds of that time.
+func (r *reader) use(summary *nodestats.Summary) *nodestats.Sample {
+	previous := r.cpu
+	r.cpu = make(map[types.UID]reading, len(previous))
+	return summary.Sample(func(pod *nodestats.Pod, cpu *nodestats.CPU) *uint64 {
+		var uid types.UID
+		if pod != nil {
+			uid = pod.PodRef.UID
+		}
+		now := reading{cpu.Time.Time, time.Duration(*cpu.UsageCoreNanoSeconds)}
+		r.cpu[uid] = now
+		before, known := previous[uid]
+		// The busy first second of a new pod must not stand for the whole window. A start time is rounded down.
+		if node, ok := previous[""]; ok && !known && pod != nil && pod.StartTime.Add(time.Second).After(node.at) {
+			before, known = reading{at: node.at}, true
+		}
+		if rate := now.rateSince(before); known && rate != nil {
+			return rate
+		}
+		return cpu.UsageNanoCores
+	})
+}
+
+// advance returns the traffic since the previous call.
+func (r *reader) advance(counters []nodestats.Counter, idle bool) (all []nodestats.Traffic) {
+	previous := r.traffic
+	r.counted, r.traffic = time.Now(), make(map[nodestats.Target]nodestats.Counter, len(previous))
+	for _, c := range counters {
+		if c.Total+c.Failed > 0 {
+			r.traffic[c.Target] = c
+		}
+		t := c.Traffic
+		if before, known := previous[c.Target]; known {
+			t = difference(c, before)
+		}
+		if t.Total+t.Failed > 0 || t.Reset || idle && t.Kind != nodestats.KindService {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+func difference(now, before nodestats.Counter) nodestats.Traffic {
+	reset := now.ID != before.ID
+	minus := func(a, b uint64) uint64 {
+		reset = reset || a < b
+		return a - b
+	}
+	t := nodestats.Traffic{Target: now.Target, Total: minus(now.Total, before.Total), Failed: minus(now.Failed, before.Failed)}
+	for i := range t.Latency {
+		t.Latency[i] = minus(now.Latency[i], before.Latency[i])
+	}
+	if reset {
+		return nodestats.Traffic{Target: now.Target, Reset: true}
+	}
+	return t
+}
