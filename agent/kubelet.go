@@ -34,7 +34,7 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 	}
 	handler := streams.Handler(streams.Config{
 		LogDir: cfg.paths.PodLogs(), Allow: streams.FromServer, Pods: desired.Pods, RunningPods: w.pods.RunningPods,
-		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: w.health.meter.Handler(),
+		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: statsHandler(w.health.meter, proxy, sites, cfg.Log),
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision, Volumes: desired.transfers.Serve,
 		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize,
 	}, w.pods, cfg.Log)

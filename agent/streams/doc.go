@@ -9,7 +9,7 @@
 //	GET /dial/{namespace}/{pod}/{port}
 //	GET, PUT, POST /volumes/{kind}/{name}/{operation}, see internal/contract/transfer
 //	GET /metrics
-//	GET /metrics/resource, /metrics/cadvisor, /metrics/probes, /stats/summary
+//	GET /metrics/resource, /metrics/cadvisor, /metrics/probes, /stats/summary, /stats/sample
 //	GET /pods, /runningpods, /configz
 //	GET /healthz
 //

@@ -37,7 +37,7 @@ type Config struct {
 	LogDir string
 	// Metrics serves /metrics; nil serves none.
 	Metrics http.Handler
-	// Stats serves /stats/summary, /metrics/resource and /metrics/cadvisor; nil serves none.
+	// Stats serves /stats/summary, /stats/sample, /metrics/resource and /metrics/cadvisor; nil serves none.
 	Stats http.Handler
 	// Probes serves /metrics/probes; nil serves none.
 	Probes http.Handler
@@ -99,6 +99,7 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 	}
 	if cfg.Stats != nil {
 		private.Handle("GET /stats/summary", cfg.Stats)
+		private.Handle("GET /stats/sample", cfg.Stats)
 		private.Handle("GET /metrics/resource", cfg.Stats)
 		private.Handle("GET /metrics/cadvisor", cfg.Stats)
 	}
