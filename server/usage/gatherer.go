@@ -3,6 +3,7 @@ package usage
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -24,7 +25,12 @@ const (
 	patience  = 3 * time.Second  // with one agent
 	atOnce    = 16               // how many agents are asked at the same time
 	maxAnswer = 8 << 20          // bytes
+
+	summaryPath      = "/stats/summary"
+	onlyCPUAndMemory = "?only_cpu_and_memory=true"
 )
+
+var errNoPath = errors.New("the agent answered 404 Not Found")
 
 // Agents tells how to reach the agent of a node: its base URL and the transport that authenticates both sides.
 type Agents interface {
@@ -102,7 +108,7 @@ func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	summary, err := g.fetch(ctx, node, "?only_cpu_and_memory=true")
+	summary, err := g.fetch(ctx, node, onlyCPUAndMemory)
 	if err != nil {
 		g.log.Debug("a node does not say what it takes", "node", node.Name, "error", err)
 	}
@@ -112,11 +118,15 @@ func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 }
 
 func (g *Gatherer) fetch(ctx context.Context, node *corev1.Node, query string) (*nodestats.Summary, error) {
-	base, transport, err := g.agents.Agent(node)
+	return get[nodestats.Summary](ctx, g.agents, node, summaryPath+query)
+}
+
+func get[T any](ctx context.Context, agents Agents, node *corev1.Node, target string) (*T, error) {
+	base, transport, err := agents.Agent(node)
 	if err != nil {
 		return nil, err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base.JoinPath("stats", "summary").String()+query, nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base.String()+target, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -125,11 +135,14 @@ func (g *Gatherer) fetch(ctx context.Context, node *corev1.Node, query string) (
 		return nil, err
 	}
 	defer res.Body.Close()
+	if res.StatusCode == http.StatusNotFound {
+		return nil, errNoPath
+	}
 	if res.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("the agent answered %s", res.Status)
 	}
-	summary := &nodestats.Summary{}
-	return summary, json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(summary)
+	body := new(T)
+	return body, json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(body)
 }
 
 // said is what a node said last, or nil.

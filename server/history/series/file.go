@@ -1,0 +1,60 @@
+package series
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+// fileContext binds the ciphertext to this use.
+const fileContext = "holt history metrics"
+
+func (h *History) load() {
+	if err := h.readFile(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		h.cfg.Log.Warn("the history of metrics cannot be read; charts have a gap unless another server fills it", "file", h.cfg.File, "error", err)
+	}
+	h.removeFile()
+}
+
+func (h *History) readFile() error {
+	file, err := os.Open(h.cfg.File)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	plain, err := h.cfg.Keys().NewReader(file, []byte(fileContext))
+	if err != nil {
+		return err
+	}
+	return h.table.Merge(plain, h.cfg.Now())
+}
+
+func (h *History) removeFile() {
+	for _, path := range []string{h.cfg.File, h.cfg.File + datadir.HalfSuffix} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			h.cfg.Log.Warn("an old history of metrics stays on the disk; remove the file", "error", err)
+		}
+	}
+}
+
+func (h *History) save() {
+	err := os.MkdirAll(filepath.Dir(h.cfg.File), 0o700)
+	if err == nil {
+		err = datadir.Replace(h.cfg.File, h.encrypt)
+	}
+	if err != nil {
+		h.cfg.Log.Warn("the history of metrics is not saved", "error", err)
+	}
+}
+
+func (h *History) encrypt(file io.Writer) error {
+	w, err := h.cfg.Keys().NewWriter(file, []byte(fileContext))
+	if err != nil {
+		return err
+	}
+	return errors.Join(h.table.Encode(w), w.Close())
+}

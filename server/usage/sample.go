@@ -1,0 +1,27 @@
+package usage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/nodestats"
+)
+
+// Sample asks a node for its use and traffic since the reader's previous request. The caller bounds the requests.
+// An agent of an older release reports no traffic.
+func Sample(ctx context.Context, agents Agents, node *corev1.Node, reader string, idle bool) (*nodestats.Sample, error) {
+	target := fmt.Sprintf("%s?reader=%s&idle=%t", nodestats.SamplePath, url.QueryEscape(reader), idle)
+	sample, err := get[nodestats.Sample](ctx, agents, node, target)
+	if !errors.Is(err, errNoPath) {
+		return sample, err
+	}
+	summary, err := get[nodestats.Summary](ctx, agents, node, summaryPath+onlyCPUAndMemory)
+	if err != nil {
+		return nil, err
+	}
+	return summary.Sample(func(_ *nodestats.Pod, cpu *nodestats.CPU) *uint64 { return cpu.UsageNanoCores }), nil
+}
