@@ -112,6 +112,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
 	follower := newFollower(cfg, m, renewal)
 	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
+	sampleMetrics := newMetricsHistory(cfg, m, users.authz, own)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -144,7 +145,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
 		memory.ForServer().Run,
 	}
-	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run,
+	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics,
 		competeFor(ctx, virtualIP, m.raft, cfg.GossipPort)}
 	return runServices(ctx, m, web, joiner, atOnce, onceReady, cfg.Log)
 }
