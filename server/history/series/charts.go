@@ -27,7 +27,7 @@ const (
 )
 
 // limits bound the answers of one server. A share is that of one user.
-var limits = fairness.Limits{Seats: 4, Share: 2, Queue: 256, QueueShare: 64, Wait: 10 * time.Second}
+var limits = fairness.Limits{Seats: 8, Share: 2, Queue: 256, QueueShare: 64, Wait: 10 * time.Second}
 
 var ranges = map[string]table.Range{"hour": table.Hour, "day": table.Day}
 
