@@ -113,6 +113,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	follower := newFollower(cfg, m, renewal)
 	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
 	recordChanges := serveChanges(cfg, m, users.authz, own)
+	sampleMetrics := newMetricsHistory(cfg, m, users.authz, own)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -146,7 +147,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
 		memory.ForServer().Run,
 	}
-	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run,
+	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics,
 		competeFor(ctx, virtualIP, m.raft, cfg.GossipPort)}
 	return runServices(ctx, m, web, joiner, atOnce, onceReady, cfg.Log)
 }
