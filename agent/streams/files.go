@@ -3,7 +3,6 @@ package streams
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -33,7 +32,7 @@ func openLog(root, name string) (*logFiles, error) {
 		return nil, fmt.Errorf("logs: %w", err)
 	}
 	defer top.Close()
-	dir, err := openBelow(top, path.Dir(path.Clean("/" + name)[1:]), unix.O_DIRECTORY)
+	dir, err := crilog.OpenBelow(top, path.Dir(path.Clean("/" + name)[1:]), unix.O_DIRECTORY)
 	if isMissing(err) {
 		return nil, apierrors.NewNotFound(schema.GroupResource{Resource: "logs"}, name)
 	}
@@ -42,74 +41,26 @@ func openLog(root, name string) (*logFiles, error) {
 	}
 	l := &logFiles{dir: dir, name: path.Base(name), in: bufio.NewReaderSize(nil, 128<<10)}
 	// What cannot be opened is told before the answer begins.
-	files, err := l.open()
+	files, err := crilog.OpenFiles(l.dir, l.name)
 	if err != nil {
 		l.close()
 		return nil, err
 	}
-	closeAll(files)
+	crilog.CloseAll(files)
 	return l, nil
-}
-
-// openBelow opens a file or folder below dir. Links are refused, in the middle and at the end, and opening a pipe
-// does not block.
-func openBelow(dir *os.File, name string, flags uint64) (*os.File, error) {
-	fd, err := unix.Openat2(int(dir.Fd()), name, &unix.OpenHow{
-		Flags:   unix.O_RDONLY | unix.O_CLOEXEC | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_NOCTTY | flags,
-		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_MAGICLINKS,
-	})
-	if err != nil {
-		return nil, &os.PathError{Op: "open", Path: path.Join(dir.Name(), name), Err: err}
-	}
-	f := os.NewFile(uintptr(fd), path.Join(dir.Name(), name))
-	info, err := f.Stat()
-	if err == nil && flags&unix.O_DIRECTORY == 0 && !info.Mode().IsRegular() {
-		err = fmt.Errorf("%s is not a regular file", f.Name())
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
 }
 
 func (l *logFiles) close() {
 	if l.current != nil {
 		l.current.Close()
 	}
-	closeAll(l.begin)
+	crilog.CloseAll(l.begin)
 	l.dir.Close()
-}
-
-// open opens the files that there are, the newest first: what is rotated meanwhile is then met again, not missed. The
-// caller closes them.
-func (l *logFiles) open() (files []*os.File, err error) {
-	for n := range crilog.Kept {
-		f, err := openBelow(l.dir, crilog.Name(l.name, n), 0)
-		if isMissing(err) { // also between a renaming and the new file
-			continue
-		}
-		if err != nil {
-			closeAll(files)
-			return nil, err
-		}
-		if len(files) > 0 && sameFile(files[len(files)-1], f) {
-			f.Close()
-			continue
-		}
-		files = append(files, f)
-	}
-	return files, nil
-}
-
-func closeAll(files []*os.File) {
-	for _, f := range files {
-		f.Close()
-	}
 }
 
 // skipToTail makes out leave out all but the last lines.
 func (l *logFiles) skipToTail(ctx context.Context, out *printer) error {
-	files, err := l.open()
+	files, err := crilog.OpenFiles(l.dir, l.name)
 	if err != nil {
 		return err
 	}
@@ -118,7 +69,7 @@ func (l *logFiles) skipToTail(ctx context.Context, out *printer) error {
 	for _, f := range files {
 		l.in.Reset(f)
 		if _, err := readRecords(ctx, l.in, nil, func(line []byte) error {
-			if r, ok := parse(line); ok && r.full {
+			if r, ok := crilog.Parse(line); ok && r.Full {
 				lines++
 			}
 			return nil
@@ -138,7 +89,7 @@ func (l *logFiles) printAll(ctx context.Context, out *printer) (err error) {
 	files := l.begin
 	l.begin = nil
 	if files == nil {
-		if files, err = l.open(); err != nil {
+		if files, err = crilog.OpenFiles(l.dir, l.name); err != nil {
 			return err
 		}
 	}
@@ -155,7 +106,7 @@ func (l *logFiles) printFiles(ctx context.Context, out *printer, files []*os.Fil
 		l.in.Reset(l.current)
 		l.rest = l.rest[:0]
 		if err := l.printRest(ctx, out); err != nil {
-			closeAll(files[:i])
+			crilog.CloseAll(files[:i])
 			return err
 		}
 	}
@@ -176,15 +127,15 @@ func (l *logFiles) printMore(ctx context.Context, out *printer) error {
 	if err := l.printRest(ctx, out); err != nil {
 		return err
 	}
-	files, err := l.open()
+	files, err := crilog.OpenFiles(l.dir, l.name)
 	if err != nil {
 		return err
 	}
 	newer := files
 	for i, f := range files {
-		if sameFile(l.current, f) {
+		if crilog.SameFile(l.current, f) {
 			newer = files[:i]
-			closeAll(files[i:])
+			crilog.CloseAll(files[i:])
 			break
 		}
 	}
@@ -193,14 +144,8 @@ func (l *logFiles) printMore(ctx context.Context, out *printer) error {
 	}
 	// What was written between the last look and the rotation.
 	if err := l.printRest(ctx, out); err != nil {
-		closeAll(newer)
+		crilog.CloseAll(newer)
 		return err
 	}
 	return l.printFiles(ctx, out, newer)
-}
-
-func sameFile(a, b *os.File) bool {
-	x, errX := a.Stat()
-	y, errY := b.Stat()
-	return errX == nil && errY == nil && os.SameFile(x, y)
 }

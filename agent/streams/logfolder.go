@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holt-project/holt/agent/shim/crilog"
 )
 
 // logFolder serves /logs/. A kubelet has all of /var/log there. This has only its folder pods, because the machine's
@@ -46,9 +48,9 @@ func (h *logFolder) Open(name string) (fs.File, error) {
 		return nil, err
 	}
 	defer top.Close()
-	f, err := openBelow(top, name, unix.O_DIRECTORY)
+	f, err := crilog.OpenBelow(top, name, unix.O_DIRECTORY)
 	if err != nil {
-		f, err = openBelow(top, name, 0)
+		f, err = crilog.OpenBelow(top, name, 0)
 	}
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}

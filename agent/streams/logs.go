@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/agent/shim/crilog"
 	"github.com/holt-project/holt/internal/linux/inotify"
 )
 
@@ -112,13 +113,13 @@ func readRecords(ctx context.Context, in *bufio.Reader, rest []byte, visit func(
 	for ctx.Err() == nil {
 		part, err := in.ReadSlice('\n')
 		if errors.Is(err, bufio.ErrBufferFull) {
-			if rest = append(rest, part...); len(rest) > maxRecord {
-				rest = rest[:maxRecord] // no record of ours; it will not parse
+			if rest = append(rest, part...); len(rest) > crilog.MaxRecord {
+				rest = rest[:crilog.MaxRecord] // no record of ours; it will not parse
 			}
 			continue
 		}
 		if errors.Is(err, io.EOF) {
-			if len(rest)+len(part) <= maxRecord {
+			if len(rest)+len(part) <= crilog.MaxRecord {
 				rest = append(rest, part...)
 			}
 			return rest, nil

@@ -2,15 +2,12 @@ package streams
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"time"
 
+	"github.com/holt-project/holt/agent/shim/crilog"
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
-
-// maxRecord bounds one record of a log, in bytes: its text is at most 16 KiB (package crilog).
-const maxRecord = 17 << 10
 
 // errLimit ends a log that has reached limitBytes.
 var errLimit = errors.New("limit of bytes reached")
@@ -26,61 +23,45 @@ type printer struct {
 	read, from protocol.Offsets
 }
 
-// record is one line of a log in the CRI format: TIME STREAM F|P TEXT.
-type record struct {
-	time, stream, text []byte
-	full               bool // it ends its line
-}
-
-// parse takes a line apart; ok is false for what is no record, such as a line that a full disk cut off.
-func parse(line []byte) (r record, ok bool) {
-	var tag []byte
-	r.time, line, _ = bytes.Cut(line, []byte(" "))
-	r.stream, line, _ = bytes.Cut(line, []byte(" "))
-	tag, r.text, ok = bytes.Cut(line, []byte(" "))
-	r.full = len(tag) > 0 && tag[0] == 'F'
-	return r, ok && (r.full || len(tag) > 0 && tag[0] == 'P')
-}
-
 // print prints one line of the file.
 func (p *printer) print(line []byte) error {
-	r, ok := parse(line)
-	if !ok || !p.advance(r) || p.o.stream != "" && p.o.stream != string(r.stream) {
+	r, ok := crilog.Parse(line)
+	if !ok || !p.advance(r) || p.o.stream != "" && p.o.stream != string(r.Stream) {
 		return nil
 	}
 	if p.skip > 0 {
-		if r.full {
+		if r.Full {
 			p.skip--
 		}
 		return nil
 	}
 	if !p.o.since.IsZero() {
-		if when, err := time.Parse(time.RFC3339Nano, string(r.time)); err == nil && when.Before(p.o.since) {
+		if when, err := time.Parse(time.RFC3339Nano, string(r.Time)); err == nil && when.Before(p.o.since) {
 			return nil
 		}
 	}
 	if p.o.timestamps && !p.open {
-		if err := errors.Join(p.write(r.time), p.write([]byte(" "))); err != nil {
+		if err := errors.Join(p.write(r.Time), p.write([]byte(" "))); err != nil {
 			return err
 		}
 	}
-	if err := p.write(r.text); err != nil {
+	if err := p.write(r.Text); err != nil {
 		return err
 	}
-	if p.open = !r.full; p.open {
+	if p.open = !r.Full; p.open {
 		return nil
 	}
 	return p.write([]byte("\n"))
 }
 
 // advance counts a record, and reports whether it lies after p.from.
-func (p *printer) advance(r record) bool {
+func (p *printer) advance(r crilog.Record) bool {
 	read, from := &p.read.Stdout, p.from.Stdout
-	if string(r.stream) == "stderr" {
+	if string(r.Stream) == "stderr" {
 		read, from = &p.read.Stderr, p.from.Stderr
 	}
-	*read += int64(len(r.text))
-	if r.full {
+	*read += int64(len(r.Text))
+	if r.Full {
 		*read++
 	}
 	return *read > from
