@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/agent/eviction"
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/logstore"
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/oci"
@@ -31,7 +32,7 @@ type health struct {
 }
 
 func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Manager, drivers *drivers, images *image.Store,
-	traffic *traffic) (*health, error) {
+	traffic *traffic, logs *logstore.Store) (*health, error) {
 	meter := stats.New(stats.Config{
 		Node: cfg.Name, Data: cfg.DataDir, Images: cfg.data("images"), Pods: cluster.Pods,
 		// Servers know static pods by their mirrors.
@@ -42,6 +43,7 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 	}, cfg.Log)
 	evictor, err := eviction.New(cfg.Eviction, eviction.Parts{
 		Meter: meter, Pods: manager, List: cluster.Pods, Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
+		DropLogs: logs.Clear,
 		PruneImages: func(ctx context.Context) error {
 			_, err := images.Prune(ctx)
 			return err

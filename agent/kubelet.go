@@ -36,7 +36,7 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		LogDir: cfg.paths.PodLogs(), Allow: streams.FromServer, Pods: desired.Pods, RunningPods: w.pods.RunningPods,
 		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: w.health.meter.Handler(),
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision, Volumes: desired.transfers.Serve,
-		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize,
+		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize, PodLogs: w.logs.Handler(w.pods.LoggedPods),
 	}, w.pods, cfg.Log)
 	handler = withRotation(cfg.Name, self, w.pods, withUpgrades(cfg.Upgrades, self.identity.GossipKeys, handler))
 	server := streams.NewServer(ctx, handler, cfg.Log)

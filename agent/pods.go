@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/agent/dns"
 	"github.com/holt-project/holt/agent/fence"
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/agent/logstore"
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/oci"
@@ -24,14 +25,15 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// workloads is the pod manager, with the two parts that decide whether a pod may run.
+// workloads is the pod manager, with the two parts that decide whether a pod may run, and the pods' logs.
 type workloads struct {
 	pods   *pods.Manager
 	fence  *fence.Fence
 	health *health
+	logs   *logstore.Store
 }
 
-// newWorkloads makes its three parts together, because they form two cycles. The manager asks the fence for permits, and
+// newWorkloads makes the first three parts together, because they form two cycles. The manager asks the fence for permits, and
 // the fence renews them through the manager. The manager asks health to admit a pod, and health ends pods through the manager.
 // The closures that close the cycles are not called before start.
 func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster, desired *desired, images *image.Store,
@@ -47,17 +49,18 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 	}
 	admit := func(pod *corev1.Pod) (reason, message string) { return health.admit(pod) }
 
+	logs := logstore.Open(cfg.data(logstore.Folder), cfg.paths, cfg.Log)
 	permits := newFence(cluster, pool, renew)
 	manager = pods.New(config, pods.Parts{Cluster: desired, Sources: desired, Synced: desired.synced,
 		RuntimeHandler: cluster.RuntimeHandler, Certificates: cluster.API, Node: nodeSource{cluster},
 		Images: image.Importing{Store: images, Folder: cfg.ImportDir}, Users: images,
 		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit, CSI: drivers.csi,
-		Sized: drivers.sized.Manager, Devices: drivers.devices,
+		Sized: drivers.sized.Manager, Devices: drivers.devices, RetireLogs: logs.Retire,
 		Holders: slices.Concat(drivers.devices.Holders(), drivers.csi.Holders(), drivers.sized.Pods()),
 	}, cfg.Log)
 	drivers.sized.kill = manager.Kill
-	health, err = newHealth(cfg, cluster, desired, manager, drivers, images, traffic)
-	return &workloads{manager, permits, health}, err
+	health, err = newHealth(cfg, cluster, desired, manager, drivers, images, traffic, logs)
+	return &workloads{manager, permits, health, logs}, err
 }
 
 // start runs the desired pods, and serves the socket by which the machine announces its shutdown.
@@ -73,6 +76,7 @@ func (w *workloads) start(t *tasks, runDir string, cluster *cluster, desired *de
 	t.startVital("shutdown socket", func(ctx context.Context) error { return w.health.shutdown.Serve(ctx, runDir) })
 	desired.start(t)
 	t.start(w.fence.Run)
+	keepLogs(t, w.logs, cluster.feed)
 }
 
 // podsConfig writes the shim's binary into the data folder, and measures the machine.

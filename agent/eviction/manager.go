@@ -48,12 +48,14 @@ type Pods interface {
 	MemoryAvailable() (bytes int64, ok bool)
 }
 
-// Parts are the inputs of a Manager. PruneImages may be nil.
+// Parts are the inputs of a Manager. DropLogs and PruneImages may be nil.
 type Parts struct {
 	Meter Meter
 	Pods  Pods
 	// List gives the pods that are bound to the node.
 	List func() []*corev1.Pod
+	// DropLogs removes the logs of deleted pods.
+	DropLogs func()
 	// PruneImages removes the images that no container uses.
 	PruneImages func(ctx context.Context) error
 	// Event records an Event about the Node.
@@ -172,11 +174,17 @@ func (m *Manager) observe() []Threshold {
 	return starved
 }
 
-// reclaim removes unused images and the data of finished pods, if the signal is about a disk. It reports whether all
-// thresholds are cleared afterwards.
+// reclaim removes the logs of deleted pods if the signal is about a disk, and then unused images and the data of finished
+// pods. It reports whether all thresholds are cleared afterwards.
 func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 	if kinds[signal].condition != corev1.NodeDiskPressure {
 		return false
+	}
+	if m.parts.DropLogs != nil {
+		m.parts.DropLogs()
+		if m.cleared() {
+			return true
+		}
 	}
 	steps := []func(context.Context) error{m.parts.Pods.Reclaim}
 	if m.parts.PruneImages != nil {
@@ -187,6 +195,10 @@ func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 			m.log.Warn("not all that is not needed could be removed", "error", err)
 		}
 	}
+	return m.cleared()
+}
+
+func (m *Manager) cleared() bool {
 	observed := m.signals(m.parts.Meter.Node())
 	return !slices.ContainsFunc(m.pressure.thresholds, func(t Threshold) bool { return met(t, observed, true) })
 }

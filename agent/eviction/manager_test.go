@@ -30,6 +30,7 @@ type machine struct {
 	limit  int64 // bytes of memory for all pods; zero is no limit
 	disk   uint64
 	unused uint64 // bytes of the disk that unused images take
+	logs   uint64 // bytes of the disk that the logs of deleted pods take
 	pods   []taker
 	ended  []string
 	events []string
@@ -42,7 +43,7 @@ func (m *machine) Node() nodestats.Node {
 	for _, p := range m.pods {
 		used += uint64(p.memory << 20)
 	}
-	available, capacity, free := 10*gib-used, uint64(10*gib), 10*gib-m.disk-m.unused
+	available, capacity, free := 10*gib-used, uint64(10*gib), 10*gib-m.disk-m.unused-m.logs
 	return nodestats.Node{Memory: &nodestats.Memory{AvailableBytes: &available, WorkingSetBytes: &used},
 		FS: &nodestats.FS{AvailableBytes: &free, CapacityBytes: &capacity}}
 }
@@ -124,7 +125,8 @@ func (m *machine) images() (unused uint64) {
 // watch runs a manager, in virtual time, while the test does.
 func (m *machine) watch(t *testing.T, s eviction.Settings) *eviction.Manager {
 	e, err := eviction.New(s, eviction.Parts{Meter: m, Pods: m, List: m.list, PruneImages: m.prune, Changed: func() {},
-		Event: func(_, reason, message string) { m.set(func() { m.events = append(m.events, reason+": "+message) }) },
+		DropLogs: func() { m.set(func() { m.logs = 0 }) },
+		Event:    func(_, reason, message string) { m.set(func() { m.events = append(m.events, reason+": "+message) }) },
 	}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -198,6 +200,17 @@ func TestSoftThresholds(t *testing.T) {
 		after(10 * time.Second)
 		if len(m.gone()) != 1 || !strings.HasPrefix(m.gone()[0], "pod in 20s") {
 			t.Errorf("ended %v", m.gone())
+		}
+	})
+}
+
+func TestLogsOfDeletedPodsGoBeforeImages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &machine{disk: 5 * gib, unused: 2 * gib, logs: 2.5 * gib, pods: []taker{{name: "pod", disk: 100}}}
+		m.watch(t, eviction.Settings{Hard: eviction.DefaultHard()})
+		after(30 * time.Second)
+		if free := *m.Node().FS.AvailableBytes; len(m.gone()) > 0 || free != 3*gib {
+			t.Errorf("ended %v, and %d bytes are free", m.gone(), free)
 		}
 	})
 }

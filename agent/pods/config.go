@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/agent/volume/sized"
+	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -93,6 +94,8 @@ type Parts struct {
 	// Devices may be nil. Holders are the pods that have devices, CSI volumes or disk images at the start; their folders may be lost.
 	Devices Devices
 	Holders []types.UID
+	// RetireLogs removes a deleted pod's logs from Paths, and may keep a copy. With nil the manager removes them.
+	RetireLogs func(podlogs.Pod) error
 	// Synced is closed when Sources has all that is desired. Before, pods that it does not have are left as they are.
 	// Nil means at once.
 	Synced <-chan struct{}

@@ -31,6 +31,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/sized"
+	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
@@ -87,6 +88,7 @@ type node struct {
 	storage *storage       // nil without a CSI driver
 	images  *sized.Manager // nil without disk images
 	gpus    gpus
+	retire  func(podlogs.Pod) error
 	stop    func() // ends the agent, not the pods
 }
 
@@ -124,7 +126,7 @@ func (n *node) start() {
 	log := slog.New(slog.NewTextHandler(n.Output(), &slog.HandlerOptions{Level: level}))
 	drivers, stopDrivers := n.storage.open(n.cfg.Paths, log)
 	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
-		Permits: n.permits, Devices: &n.gpus, CSI: drivers, Sized: n.images, Holders: append(n.gpus.list(), holders(drivers)...),
+		Permits: n.permits, RetireLogs: n.retire, Devices: &n.gpus, CSI: drivers, Sized: n.images, Holders: append(n.gpus.list(), holders(drivers)...),
 		RuntimeHandler: func(_ context.Context, class string) (string, error) { return class, nil }}, log)
 	n.api.changed(n.Manager.Sync)
 	ctx, cancel := context.WithCancel(context.Background())

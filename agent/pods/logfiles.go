@@ -9,6 +9,7 @@ import (
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/crilog"
+	"github.com/holt-project/holt/internal/contract/podlogs"
 )
 
 func (m *Manager) logFiles(pod *corev1.Pod) nodepaths.PodLog {
@@ -49,4 +50,33 @@ func (p *podState) restoreLinks() {
 			p.linkLog(name, f.Attempt)
 		}
 	}
+}
+
+// removeLogs removes the logs of a pod that is gone.
+func (t *terminator) removeLogs() error {
+	if t.m.parts.RetireLogs == nil {
+		return t.state.logFiles().Remove()
+	}
+	rec := t.state.rec
+	gone := podlogs.Pod{ID: podlogs.ID{Namespace: rec.Namespace, Name: rec.Name, UID: string(t.state.uid)}, Origin: rec.Origin}
+	if pod, _ := t.state.desired(); pod != nil {
+		last := podlogs.Of(pod)
+		gone.Origin, gone.Deleted = last.Origin, last.Deleted
+	}
+	if gone.Created.IsZero() { // a static pod, or an old record
+		gone.Created = rec.Facts.StartTime
+	}
+	return t.m.parts.RetireLogs(gone)
+}
+
+// LoggedPods lists the pods whose logs are not removed yet, also if the API no longer has them.
+func (m *Manager) LoggedPods() (pods []podlogs.Pod) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, w := range m.workers {
+		if pod, _ := w.state.desired(); pod != nil {
+			pods = append(pods, podlogs.Of(pod))
+		}
+	}
+	return pods
 }

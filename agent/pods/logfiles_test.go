@@ -1,6 +1,7 @@
 package pods_test
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,8 +10,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/agent/logstore"
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -34,4 +38,29 @@ func TestCollectorsFindALogByItsContainersID(t *testing.T) {
 	}
 	n.waitPod("crash", "linked, without the links of removed logs", linked)
 	testkit.Must(t, os.Remove(foreign)) // no sweep has taken it
+}
+
+func TestAPodThatIsDeletedWithoutAnAgentKeepsItsLogAndOwner(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	pod := newPod("crash", container("main", "exit", "4"))
+	pod.Spec.RestartPolicy = corev1.RestartPolicyNever
+	pod.OwnerReferences = []metav1.OwnerReference{{Kind: "Job", Name: "backup", Controller: new(true)}}
+	n.api.create(pod)
+	n.waitPod("crash", "failed", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
+	n.stop()
+	n.api.remove("crash")
+	store := logstore.Open(t.TempDir(), n.cfg.Paths, slog.New(slog.DiscardHandler))
+	defer store.Close()
+	n.retire = store.Retire
+	n.start()
+	var found []podlogs.Pod
+	n.await("the log to be kept", func() bool {
+		found = store.Find(podlogs.Find{Namespace: "default", Owners: []string{"backup"}}, nil)
+		return len(found) == 1
+	})
+	answer := store.Read(t.Context(), podlogs.Read{Sources: []podlogs.Source{{ID: found[0].ID}}, Limit: podlogs.Limit{Lines: 1, Bytes: 1000}})
+	if len(answer.Lines) != 1 || answer.Lines[0].Text != "exiting with 4" {
+		t.Errorf("%+v", answer)
+	}
 }

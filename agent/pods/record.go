@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/resources"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/record"
+	"github.com/holt-project/holt/internal/contract/podlogs"
 )
 
 // stage is the state of a pod's worker, named as in the kubelet. It only moves forward. The values are on the disk.
@@ -30,6 +31,8 @@ type podRecord struct {
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name"`
 	UID       types.UID `json:"uid"`
+	// Origin labels the logs of a pod that is deleted while no agent runs. Records of v0.2.0 and earlier lack it.
+	Origin podlogs.Origin `json:"origin,omitzero"`
 	// HostNetwork: the pod has no link.
 	HostNetwork bool  `json:"hostNetwork,omitempty"`
 	Stage       stage `json:"stage"`
@@ -61,7 +64,7 @@ const recordName = "record.json"
 
 func newRecord(pod *corev1.Pod, hostIPs []string) *podRecord {
 	rec := &podRecord{
-		Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, HostNetwork: pod.Spec.HostNetwork, Stage: syncing,
+		Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID, HostNetwork: pod.Spec.HostNetwork, Stage: syncing, Origin: podlogs.Of(pod).Origin,
 		Facts: status.Facts{StartTime: time.Now().UTC(), Containers: map[string]*status.Container{}},
 	}
 	rec.Facts.SetHostIPs(hostIPs)

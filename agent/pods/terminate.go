@@ -412,7 +412,7 @@ func (t *terminator) unpublish(ctx context.Context) error {
 // forget removes the pod's last files and ends its worker.
 func (t *terminator) forget() error {
 	if t.state.rec.Name != "" {
-		if err := t.state.logFiles().Remove(); err != nil {
+		if err := t.removeLogs(); err != nil {
 			return err
 		}
 	}

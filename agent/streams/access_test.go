@@ -40,7 +40,7 @@ func ask(logDir, token, path string) *httptest.ResponseRecorder {
 func TestEachRightOpensItsOwnPaths(t *testing.T) {
 	for path, open := range map[string]string{
 		"/healthz": "healthz proxy all", "/configz": "configz proxy all", "/pods": "pods proxy all", "/runningpods/": "pods proxy all",
-		"/metrics": "metrics all", "/logs/": "", "/logs/pods/": "", "/containerLogs/a/b/c": "", "/exec/a/b/c": "", "/pods/../logs/": "",
+		"/metrics": "metrics all", "/podlogs/read": "", "/logs/": "", "/logs/pods/": "", "/containerLogs/a/b/c": "", "/exec/a/b/c": "", "/pods/../logs/": "",
 	} {
 		var got []string
 		for _, token := range []string{"healthz", "configz", "pods", "metrics", "log", "proxy", "all"} {

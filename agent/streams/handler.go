@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
@@ -41,6 +42,8 @@ type Config struct {
 	Stats http.Handler
 	// Probes serves /metrics/probes; nil serves none.
 	Probes http.Handler
+	// PodLogs serves the paths of package podlogs; it may be nil.
+	PodLogs http.Handler
 	// Sites serves feed.AgentPath; it may be nil.
 	Sites http.HandlerFunc
 	// Volumes serves the routes of holt volume; it may be nil. It returns an error only before it has answered.
@@ -83,6 +86,9 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 	private.Handle("GET /dial/{namespace}/{pod}/{port}", &dialHandler{source: source, log: log})
 	if cfg.Metrics != nil {
 		private.Handle("GET /metrics", cfg.Metrics)
+	}
+	if cfg.PodLogs != nil {
+		private.Handle(podlogs.Prefix, cfg.PodLogs)
 	}
 	if cfg.Sites != nil {
 		private.Handle("GET "+feed.AgentPath, cfg.Sites)

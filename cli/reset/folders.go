@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holt-project/holt/agent/logstore"
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/volume/drbd"
 	"github.com/holt-project/holt/cli/machine"
@@ -24,7 +25,7 @@ var (
 	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
 		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",
-		nodepaths.RecordFile, "lock"}
+		logstore.Folder, nodepaths.RecordFile, "lock"}
 	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", keyringFile, "gossip.key",
 		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
 )

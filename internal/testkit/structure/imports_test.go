@@ -29,6 +29,7 @@ var agentSiblings = map[string][]string{
 	"agent/shutdown":  {"agent/pods"},                                // as eviction
 	"agent/stats":     {"agent/shim"},                                // its package cgroup reads what groups take
 	"agent/volume":    {"agent/plugins"},                             // CSI drivers register there
+	"agent/logstore":  {"agent/shim"},                                // its package crilog has the format of logs
 	"agent/streams":   {"agent/shim"},                                // exec and attach end at the shim
 }
 
