@@ -51,6 +51,8 @@ type Config struct {
 	// Sites adds the IngressClass and the definitions of the Gateway API to a new cluster.
 	Sites        bool
 	ServiceCIDRs dualstack.Prefixes
+	// NoHistory tells the nodes to keep no logs of deleted pods.
+	NoHistory bool
 	// ServiceIP is the address of the API's Service. Port is the port of the servers behind it.
 	ServiceIP netip.Addr
 	Port      int32

@@ -11,8 +11,10 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/server/consensus"
@@ -30,7 +32,7 @@ var EndpointsKey = fsm.Key{Resource: "endpointslices.discovery.k8s.io", Namespac
 func (b *Bootstrapper) KeepEndpoints(ctx context.Context, self string, pool *gossip.Pool) {
 	alive := peers.ServerAlive(pool)
 	e := apiEndpoints{objects: b.objects, family: dualstack.Family(b.cfg.ServiceIP), port: b.cfg.Port, members: b.cfg.Raft.Members,
-		alive: func(name string) bool { return name == self || alive(name) }}
+		alive: func(name string) bool { return name == self || alive(name) }, noHistory: b.cfg.NoHistory}
 	for ctx.Err() == nil {
 		changed := pool.Changed()
 		if err := errors.Join(b.ensure(ctx), e.write(ctx)); err != nil && ctx.Err() == nil {
@@ -46,11 +48,12 @@ func (b *Bootstrapper) KeepEndpoints(ctx context.Context, self string, pool *gos
 
 // apiEndpoints writes the EndpointSlice of the API's Service.
 type apiEndpoints struct {
-	objects systemObjects
-	family  corev1.IPFamily
-	port    int32
-	members func() []consensus.Member
-	alive   func(server string) bool
+	objects   systemObjects
+	family    corev1.IPFamily
+	port      int32
+	members   func() []consensus.Member
+	alive     func(server string) bool
+	noHistory bool
 }
 
 func (e apiEndpoints) write(ctx context.Context) error {
@@ -58,10 +61,13 @@ func (e apiEndpoints) write(ctx context.Context) error {
 	old, exists := e.objects.view().Get(e.objects.key(want))
 	if exists {
 		next := old.Value.DeepCopyObject().(*discoveryv1.EndpointSlice)
-		if equality.Semantic.DeepEqual(next.Endpoints, want.Endpoints) && equality.Semantic.DeepEqual(next.Ports, want.Ports) {
+		if equality.Semantic.DeepEqual(next.Endpoints, want.Endpoints) && equality.Semantic.DeepEqual(next.Ports, want.Ports) &&
+			next.Labels[podlogs.OffLabel] == want.Labels[podlogs.OffLabel] {
 			return nil
 		}
 		next.Endpoints, next.Ports = want.Endpoints, want.Ports
+		delete(next.Labels, podlogs.OffLabel)
+		next.Labels = labels.Merge(next.Labels, want.Labels)
 		want = next
 	}
 	op, err := e.objects.putOp(old, want)
@@ -78,6 +84,9 @@ func (e apiEndpoints) wanted() *discoveryv1.EndpointSlice {
 			Labels: map[string]string{discoveryv1.LabelServiceName: apiService}},
 		AddressType: discoveryv1.AddressType(e.family),
 		Ports:       []discoveryv1.EndpointPort{{Name: &name, Port: &port, Protocol: &protocol}},
+	}
+	if e.noHistory {
+		slice.Labels[podlogs.OffLabel] = "true"
 	}
 	for _, m := range e.members() {
 		if e.alive(m.Name) {

@@ -1,0 +1,112 @@
+package logs
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+)
+
+const (
+	// patience is how long a round waits for a node. callTimeout is how long the node's answer is still taken.
+	patience    = time.Second
+	callTimeout = 10 * time.Second
+)
+
+// calls are a stream's requests to nodes. A node has one at a time.
+type calls struct {
+	nodes   map[string]*node
+	open    int
+	results chan func()
+	group   sync.WaitGroup
+}
+
+type node struct {
+	// busy says that a request is open. No round waits for a slow node.
+	busy, slow bool
+	// rest is the earliest time of the next read.
+	rest time.Time
+}
+
+// call runs ask in a new goroutine. A later await runs done in the stream's goroutine.
+func (s *stream) call(ctx context.Context, name string, ask func(context.Context, agent) error, done func(error)) {
+	if s.calls.nodes[name] == nil {
+		s.calls.nodes[name] = &node{}
+	}
+	n := s.calls.nodes[name]
+	n.busy = true
+	s.calls.open++
+	s.calls.group.Go(func() {
+		bounded, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		a, err := s.agentOf(name)
+		if err == nil {
+			err = ask(bounded, a)
+		}
+		select {
+		case s.calls.results <- func() {
+			n.busy, n.slow = false, n.slow && err != nil
+			s.calls.open--
+			done(err)
+		}:
+		case <-ctx.Done():
+		}
+	})
+}
+
+// await takes results until only slow nodes are busy. A node becomes slow when patience ends.
+func (s *stream) await(ctx context.Context) {
+	defer s.takeFound()
+	for deadline := time.After(patience); len(s.calls.awaited()) > 0 && ctx.Err() == nil; {
+		select {
+		case apply := <-s.calls.results:
+			apply()
+		case <-deadline:
+			for _, name := range s.calls.awaited() {
+				s.calls.nodes[name].slow = true
+				s.noteSilence(name, errors.New("its lines may come late"))
+			}
+		case <-ctx.Done():
+		}
+	}
+	for {
+		select {
+		case apply := <-s.calls.results:
+			apply()
+		default:
+			return
+		}
+	}
+}
+
+func (c *calls) awaited() (names []string) {
+	for name, n := range c.nodes {
+		if n.busy && !n.slow {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (s *stream) noteSilence(node string, err error) {
+	if name := s.nodeName(node); name == node {
+		s.out.note("%s does not answer: %v", name, err)
+	} else { // the error has the node's address
+		s.out.note("%s does not answer, so deleted pods may be missing", name)
+	}
+}
+
+// nodeName hides the name from a user who may not get the node, unless the node has a pod of the stream.
+func (s *stream) nodeName(node string) string {
+	for key := range s.sources {
+		if key.node == node {
+			return node
+		}
+	}
+	if s.may("get", fsm.Key{Resource: "nodes", Name: node}) {
+		return node
+	}
+	return "a node"
+}

@@ -1,0 +1,114 @@
+package logs
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/podrules"
+)
+
+const (
+	// roundBytes bounds a round after the backlog. The nodes share it, but each may send minBytes, which fits any line.
+	roundBytes, minBytes = 2 << 20, 64 << 10
+	// restTime is the pause for a node that has failed, and for an old agent, which scans the whole log for each request.
+	restTime = 2 * time.Second
+)
+
+// due returns the pods that are to be read, by node.
+func (s *stream) due() map[string][]*source {
+	byNode := map[string][]*source{}
+	for _, src := range s.sources {
+		if src.isRead() {
+			byNode[src.node] = append(byNode[src.node], src)
+		}
+	}
+	return byNode
+}
+
+// readRound reads once from each node that is free, and gives the lines to the output.
+func (s *stream) readRound(ctx context.Context) {
+	due := s.due()
+	s.mostNodes = max(s.mostNodes, len(due))
+	for name, sources := range due {
+		if n := s.calls.nodes[name]; n != nil && (n.busy || time.Now().Before(n.rest)) {
+			continue
+		}
+		limit := podlogs.Limit{Lines: podlogs.MaxLines, Bytes: max(minBytes, roundBytes/len(due))}
+		if first := slices.DeleteFunc(slices.Clone(sources), func(src *source) bool { return src.stage != backlog }); len(first) > 0 {
+			sources, limit = first, podlogs.Limit{Lines: s.tail, Bytes: podlogs.MaxBytes / s.mostNodes}
+		}
+		s.read(ctx, name, sources, limit)
+	}
+	s.await(ctx)
+}
+
+func (s *stream) read(ctx context.Context, node string, sources []*source, limit podlogs.Limit) {
+	request := podlogs.Read{Container: s.container, Until: s.until, Limit: limit, NotBefore: s.namespace.Value.GetCreationTimestamp().Time}
+	var asked []source // copies, because the sources change during the request
+	for _, src := range sources {
+		request.Sources, asked = append(request.Sources, src.Source), append(asked, *src)
+		if !s.follow {
+			src.stage = finished // a node that fails is not asked again
+		}
+	}
+	var answer podlogs.Answer
+	var old bool
+	s.call(ctx, node, func(ctx context.Context, a agent) (err error) {
+		answer, err = a.read(ctx, request)
+		if old = errors.Is(err, errOldAgent); old {
+			answer, err = a.readOld(ctx, request, asked)
+		}
+		return err
+	}, func(err error) {
+		if old || err != nil {
+			s.calls.nodes[node].rest = time.Now().Add(restTime)
+		}
+		if err != nil {
+			s.noteSilence(node, err)
+			return
+		}
+		for i, progress := range answer.Progress {
+			s.advance(sources[i], asked[i], progress)
+		}
+		s.emit(node, asked, answer)
+	})
+}
+
+// advance finishes a pod only if the pod had ended before the request, so that its last lines are read.
+func (s *stream) advance(src *source, asked source, progress podlogs.Progress) {
+	src.After, src.stage = progress.Cursors, following
+	s.hasLogs = s.hasLogs || len(progress.Cursors) > 0
+	ended := asked.pod != nil && podrules.HasEnded(asked.pod)
+	if !s.follow || ended || asked.isGone() && src.isGone() && !progress.Live {
+		src.stage = finished
+	}
+	if progress.Error != "" {
+		s.out.note("the log of %s cannot be read: %s", src.Name, progress.Error)
+	}
+}
+
+func (s *stream) emit(node string, asked []source, answer podlogs.Answer) {
+	for _, l := range answer.Lines {
+		if src := &asked[l.Source]; s.mayRead(src.Name) {
+			s.out.lines = append(s.out.lines, Line{l.Time, src.Name, l.Container, l.Text, src.isGone(), l.Partial})
+		}
+	}
+	switch {
+	case !answer.Cut:
+	case asked[0].stage != backlog:
+		s.out.note("lines of the pods on %s are left out, because they come too fast: kubectl logs has all lines of a living pod", node)
+	case len(answer.Lines) < s.tail:
+		s.out.note("older lines of the pods on %s are left out, because they are too large: name a pod to see more", node)
+	default:
+		s.noteTail()
+	}
+}
+
+func (s *stream) noteTail() {
+	if !s.hasTail {
+		s.out.note("only the last %d lines are shown: tail gives up to %d", s.tail, podlogs.MaxLines)
+	}
+}

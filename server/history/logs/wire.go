@@ -1,0 +1,31 @@
+package logs
+
+import "time"
+
+// Path answers a GET with a stream of Batches. Its parameters are app, container, node, since, until, tail and follow.
+const Path = "/holt/v1/history/logs"
+
+// DefaultTail is the length of the backlog without the parameter tail.
+const DefaultTail = 1000
+
+// Batch is one message.
+type Batch struct {
+	Lines []Line   `json:"lines,omitempty"`
+	Notes []string `json:"notes,omitempty"`
+	// Several says that the stream has lines of more than one container.
+	Several bool `json:"several,omitempty"`
+	// Last marks the end of a stream. With Failed, the last note says why the stream ends.
+	Last   bool `json:"last,omitempty"`
+	Failed bool `json:"failed,omitempty"`
+}
+
+// Line is a line of a container's output, or a piece of 16 KiB.
+type Line struct {
+	Time      time.Time `json:"time"`
+	Pod       string    `json:"pod"`
+	Container string    `json:"container"`
+	Text      string    `json:"text"`
+	Deleted   bool      `json:"deleted,omitempty"`
+	// Partial says that the container's next Line continues the text.
+	Partial bool `json:"partial,omitempty"`
+}
