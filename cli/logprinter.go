@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"unicode"
+
+	"github.com/holt-project/holt/server/history/logs"
+)
+
+// logPrinter prints a stream of logs.Batch. A write error of out shows at its Flush.
+type logPrinter struct {
+	out        *bufio.Writer
+	notes      io.Writer
+	timestamps bool
+	previous   logs.Line
+}
+
+func (p *logPrinter) copy(body io.Reader) error {
+	for in := json.NewDecoder(body); ; {
+		var batch logs.Batch
+		if err := in.Decode(&batch); err != nil {
+			return fmt.Errorf("the log broke off: %w; run the command again", err)
+		}
+		if batch.Failed {
+			return errors.New(plainLogText(strings.Join(batch.Notes, "; ")))
+		}
+		for _, line := range batch.Lines {
+			p.print(line, batch.Several)
+		}
+		if err := p.out.Flush(); err != nil || batch.Last {
+			return err
+		}
+		for _, note := range batch.Notes {
+			fmt.Fprintln(p.notes, "note:", plainLogText(note))
+		}
+	}
+}
+
+// print joins the pieces of a long line, unless another container's line comes between them.
+func (p *logPrinter) print(line logs.Line, prefix bool) {
+	continues := p.previous.Partial && p.previous.Pod == line.Pod && p.previous.Container == line.Container
+	if p.previous.Partial && !continues {
+		fmt.Fprintln(p.out)
+	}
+	if prefix && !continues {
+		fmt.Fprintf(p.out, "[%s] ", plainLogText(line.Pod+"/"+line.Container))
+	}
+	if p.timestamps && !continues {
+		fmt.Fprint(p.out, line.Time.UTC().Format("2006-01-02T15:04:05.000000000Z "))
+	}
+	fmt.Fprint(p.out, plainLogText(strings.TrimSuffix(line.Text, "\r")))
+	if p.previous = line; !line.Partial {
+		fmt.Fprintln(p.out)
+	}
+}
+
+var colourCodes = regexp.MustCompile("\x1b\\[[0-9;]*m")
+
+// plainLogText drops colours and replaces other control characters, so that a pod cannot command the terminal.
+func plainLogText(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r != '\t' && unicode.IsControl(r) {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, colourCodes.ReplaceAllString(text, ""))
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/cli/kubectl"
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/server/apps"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/history/logs"
+)
+
+type logsOptions struct {
+	kubeconfig, namespace, container, node string
+	follow, timestamps                     bool
+	since                                  time.Duration
+	tail                                   int
+}
+
+func newLogs() *cobra.Command {
+	var o logsOptions
+	cmd := &cobra.Command{
+		Use:   "logs POD | KIND/NAME",
+		Short: "Print the logs of a pod or a workload, also of deleted pods",
+		Long: `Print the logs of a pod or a workload, also of deleted pods.
+
+The lines of all containers are merged by time, with the run before a container's last restart.
+If they come from several containers, each line begins with [POD/CONTAINER]. Notes on stderr say what is left out.
+A node keeps the end of a deleted pod's logs for up to 24 hours. The command needs the right to get pods/log.
+With any other argument of kubectl logs, such as --previous, -l or --tail=-1, the command runs kubectl logs.`,
+		RunE: o.run, ValidArgsFunction: newKubectl("logs", "", "logs").ValidArgsFunction,
+	}
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return runKubectlLogs(err) })
+	kubeconfigFlag(cmd, &o.kubeconfig)
+	f := cmd.Flags()
+	f.StringVarP(&o.namespace, "namespace", "n", "", "the object's namespace, if not that of the kubeconfig's context")
+	f.StringVarP(&o.container, "container", "c", "", "only the containers of this name")
+	f.StringVar(&o.node, "node", "", "only the pods of this node")
+	f.BoolVarP(&o.follow, "follow", "f", false, "go on with new lines, restarts and new pods")
+	f.DurationVar(&o.since, "since", 0, "only lines that are newer than this, such as 10m")
+	f.IntVar(&o.tail, "tail", logs.DefaultTail, fmt.Sprintf("begin with this many lines, at most %d", podlogs.MaxLines))
+	f.BoolVar(&o.timestamps, "timestamps", false, "print each line's time")
+	return cmd
+}
+
+// runKubectlLogs replaces the process, and returns only if that fails. In v0.2.0, holt logs is kubectl logs with all its flags.
+func runKubectlLogs(reason error) error {
+	return errors.Join(reason, kubectl.Exec(os.Args[1:], adminKubeconfig))
+}
+
+func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
+	app, ok := parseLogsObject(args)
+	if !ok || o.since < 0 || o.tail < 0 || o.tail > podlogs.MaxLines {
+		return runKubectlLogs(errors.New("these arguments need kubectl: see holt logs --help"))
+	}
+	c, namespace, err := connectAll(cmd.Context(), o.kubeconfig)
+	if err != nil {
+		cmd.PrintErrf("note: %v; kubectl logs runs instead\n", err)
+		return runKubectlLogs(nil)
+	}
+	defer c.Close()
+	app.Namespace = cmp.Or(o.namespace, namespace, "default")
+	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: logs.Path, Query: o.query(app, cmd.Flags().Changed("tail"))})
+	if lacksLogsPath(err) {
+		cmd.PrintErrln("note: this server has no merged logs and no logs of deleted pods until it is upgraded; kubectl logs runs instead")
+		return runKubectlLogs(nil)
+	}
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	printer := logPrinter{out: bufio.NewWriter(cmd.OutOrStdout()), notes: cmd.ErrOrStderr(), timestamps: o.timestamps}
+	if err := printer.copy(body); !o.follow || cmd.Context().Err() == nil {
+		return err
+	}
+	return nil // Ctrl-C is the usual end of --follow
+}
+
+// query leaves out the default tail, so that the server tells when it cuts the backlog.
+func (o *logsOptions) query(app fsm.Key, hasTail bool) string {
+	query := url.Values{"app": {apps.ID(app)}, "container": {o.container}, "node": {o.node}, "follow": {strconv.FormatBool(o.follow)}}
+	if o.since > 0 {
+		query.Set("since", time.Now().Add(-o.since).Format(time.RFC3339Nano))
+	}
+	if hasTail {
+		query.Set("tail", strconv.Itoa(o.tail))
+	}
+	return query.Encode()
+}
+
+func parseLogsObject(args []string) (fsm.Key, bool) {
+	if len(args) != 1 {
+		return fsm.Key{}, false
+	}
+	word, name, hasKind := strings.Cut(args[0], "/")
+	if !hasKind {
+		word, name = "pod", word
+	}
+	kind, _ := diagnosis.KindNamed(word)
+	return apps.Parse("default/" + kind.Name + "/" + name)
+}
+
+// lacksLogsPath recognizes an older server, which refuses the path itself.
+func lacksLogsPath(err error) bool {
+	return apierrors.IsNotFound(err) && !strings.Contains(err.Error(), "namespace") ||
+		apierrors.IsForbidden(err) && strings.Contains(err.Error(), logs.Path)
+}
