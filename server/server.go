@@ -112,6 +112,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
 	follower := newFollower(cfg, m, renewal)
 	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
+	own.addLogs(cfg, m, users, c)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -121,7 +122,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	web.HTTP.ConnState = c.agentPool.Track
 
 	boot := bootstrap.New(bootstrap.Config{Kinds: m.kinds, Store: m.store, Raft: m.raft, Keys: m.keys,
-		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, ServiceCIDRs: cfg.serviceCIDRs(),
+		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, NoHistory: cfg.NoHistory, ServiceCIDRs: cfg.serviceCIDRs(),
 		ServiceIP: cfg.serviceAddress(KubernetesAddress), Port: int32(cfg.Port), Log: cfg.Log}, creds.initial)
 	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics)
 	joiner := &membership.Joiner{Name: cfg.Name, Address: cfg.address(), DataDir: cfg.DataDir, Join: cfg.Join,
