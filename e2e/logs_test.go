@@ -1,0 +1,25 @@
+package e2e
+
+import "testing"
+
+// TestLogsPage types the commands of docs/operate/logs.md.
+func TestLogsPage(t *testing.T) {
+	alone(t)
+	c := sharedCluster(t)
+	whoamiIn(t, c, "logs", 2)
+	removeNamespace(t, c, "logs")
+	page := openPage(t, c, "operate/logs.md")
+	page.typeLine(`cp "$KUBECONFIG" config; KUBECONFIG=$PWD/config; kubectl config set-context --current --namespace logs`)
+	page.typeSection("The logs of a workload", "/whoami] listening on", "Z listening on")
+	page.typeSection("The logs of a deleted pod", "\nasked to end")
+	for _, check := range []string{
+		`kubectl logs $pod 2>&1 | grep NotFound`,
+		`holt logs never 2>&1 | grep 'no log of a deleted pod'`,
+		`holt logs -l app=whoami --prefix | grep '^\[pod/whoami-'`, // kubectl's flags
+		`kubectl rollout status deployment/whoami`,
+		`kubectl delete deployment/whoami --cascade=foreground`,
+		`test $(holt logs deploy/whoami | grep -c 'asked to end') = 3`,
+	} {
+		page.typeLine(check)
+	}
+}
