@@ -1,5 +1,6 @@
 # Holt's build. GNU make on Debian, as root; everything else that is needed is installed by the targets that
-# need it: C tools from the distribution (only when missing), Go modules by go itself. Nothing else is fetched.
+# need it: C tools from the distribution (only when missing), Go modules by go itself, and npm's packages for
+# the console's tests. Nothing else is fetched.
 #
 #   make run     a cluster of 3 servers and 2 agents on this machine, with the example on it
 #   make check   lint and the quick tests, without root
@@ -109,19 +110,21 @@ run: build images kubectl ## start a local cluster of SERVERS=3 and AGENTS=2, an
 		'  holt hosts                                      # who leads?' \
 		'  holt host kill server-1                         # a power cut; then: holt host start server-1' \
 		'  kubectl get nodes                               # another server answers' \
-		'  make down                                       # leaves nothing behind'
+		'  make down                                       # leaves nothing behind' \
+		'' 'Open the console in a browser:' \
+		'  bin/holt console --kubeconfig $(KUBECONFIG)'
 
 down: ## stop the local cluster and remove all that it left
 	@[ -x bin/holt ] || $(MAKE) build
 	bin/holt down
 	rm -f $(KUBECONFIG)
 
-test: test-packages shim lint unit simulate-short conformance-quick e2e ## lint, unit, e2e and a short chaos run; needs root
+test: test-packages shim lint console-check unit simulate-short conformance-quick e2e ## lint, unit, e2e and a short chaos run; needs root
 
-include make/unit.mk make/e2e.mk make/vm.mk make/conformance.mk make/bench.mk
+include make/unit.mk make/console.mk make/e2e.mk make/vm.mk make/conformance.mk make/bench.mk
 
 clean: ## remove what was built
-	rm -rf bin $(SHIM)
+	rm -rf bin $(SHIM) console/node_modules
 
 # A target is listed if its line ends with a ## comment. The first line of each included file is its heading.
 help: ## this list

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-//go:embed dist
+//go:embed dist/*.html dist/*.js dist/*.css dist/*.svg dist/*.woff2
 var dist embed.FS
 
 // policy lets the page load only its own files, and forbids all ways from text to markup. xterm.js and CodeMirror need
@@ -24,7 +24,7 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-
 
 // types does not depend on the machine's mime.types.
 var types = map[string]string{".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8",
-	".css": "text/css; charset=utf-8", ".txt": "text/plain; charset=utf-8", ".svg": "image/svg+xml", ".woff2": "font/woff2"}
+	".css": "text/css; charset=utf-8", ".svg": "image/svg+xml", ".woff2": "font/woff2"}
 
 // packed is a compressed file.
 type packed struct {

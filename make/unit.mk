@@ -12,7 +12,7 @@ UNITS = $$(go list ./... | grep -vE '/holt/e2e(/|$$)')
 E2E_UNITS := ./e2e ./e2e/bench/... ./e2e/chaos/judge ./e2e/formats ./e2e/torture/...
 
 # Files that end with .sh or begin with the #! of a shell. find works in a source archive too, which git does not.
-SCRIPTS = $$(find . \( -path ./bin -o -name .git -o -name .vagrant \) -prune -o -type f \( -name '*.sh' -o ! -name '*.*' \) \
+SCRIPTS = $$(find . \( -path ./bin -o -name .git -o -name .vagrant -o -name node_modules \) -prune -o -type f \( -name '*.sh' -o ! -name '*.*' \) \
 	-exec awk 'FILENAME ~ /\.sh$$/ || /^\043!.*[ \/](ba)?sh( |$$)/ { print FILENAME } { nextfile }' {} +)
 
 # lint has vetted the tests already, and a binary without debug information links in half the time.

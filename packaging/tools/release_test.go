@@ -97,3 +97,13 @@ func TestLicencesOfCopiedCodeAreFound(t *testing.T) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }
+
+func TestTheSBOMHasTheConsolesPackages(t *testing.T) {
+	packages, err := consolePackages("../../console/dist/licenses")
+	for _, c := range packages {
+		if c.Name == "@xterm/xterm" && c.PURL == "pkg:npm/%40xterm/xterm@"+c.Version && len(c.licences) == 1 {
+			return
+		}
+	}
+	t.Errorf("xterm.js is missing: %v, %v", packages, err)
+}

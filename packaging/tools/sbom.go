@@ -28,7 +28,7 @@ type component struct {
 }
 
 func library(kind, name, version, dir string, licences ...string) component {
-	return component{"library", name, version, "pkg:" + kind + "/" + name + "@" + url.QueryEscape(version), dir, licences}
+	return component{"library", name, version, "pkg:" + kind + "/" + strings.Replace(name, "@", "%40", 1) + "@" + url.QueryEscape(version), dir, licences}
 }
 
 // documents returns the licences and the SBOM.
@@ -92,7 +92,24 @@ func (r *release) components() ([]component, error) {
 			all[id] = library("golang", m.Path, m.Version, dir, licences...)
 		}
 	}
+	packages, err := consolePackages("console/dist/licenses")
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(all, packages)
 	return slices.SortedFunc(maps.Values(all), func(a, b component) int { return strings.Compare(a.PURL, b.PURL) }), nil
+}
+
+// consolePackages lists the npm packages in the console's page. dir has a licence for each, named @SCOPE+NAME@VERSION.
+func consolePackages(dir string) (map[string]component, error) {
+	files, err := os.ReadDir(dir)
+	all := map[string]component{}
+	for _, file := range files {
+		id := strings.Replace(file.Name(), "+", "/", 1)
+		at := max(strings.LastIndex(id, "@"), 0)
+		all[id] = library("npm", id[:at], id[at+1:], dir, file.Name())
+	}
+	return all, err
 }
 
 // licencesIn also looks into the module's folders, where copied code has licences of its own.

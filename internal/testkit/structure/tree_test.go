@@ -71,7 +71,7 @@ func load(t *testing.T, root string) *tree {
 
 func skipped(dir string) bool {
 	base := path.Base(dir)
-	return base[0] == '.' || base[0] == '_' || base == "testdata" || dir == "bin"
+	return base[0] == '.' || base[0] == '_' || base == "testdata" || base == "node_modules" || dir == "bin"
 }
 
 func (tr *tree) add(rel string) error {

@@ -1,0 +1,35 @@
+import { useState } from "preact/hooks";
+import { request } from "../api/client";
+import { kubectl, pathOf, type Ref } from "../api/kinds";
+import { go, here, parameter } from "../frame/route";
+import { Confirm } from "./Confirm";
+
+/** The kinds whose deletion can destroy data. The user must type the name. */
+const losses = new Map([
+  ["namespaces", "This also deletes everything in the namespace, with its claims."],
+  ["persistentvolumeclaims", "This also deletes the volume's data, unless the volume's reclaim policy is Retain."],
+  ["persistentvolumes", "This can delete the volume's data."],
+  ["statefulsets.apps", "This also deletes the pods, and the claims if their retention policy says so."],
+  ["customresourcedefinitions.apiextensions.k8s.io", "This also deletes all objects of the kind."],
+  ["nodes", "This also deletes the node's pods. Drain the node first."],
+]);
+
+export function Delete({ of }: { of: Ref }) {
+  const loss = losses.get(of.kind.id);
+  const [typed, setTyped] = useState("");
+  const run = async () => {
+    await request(pathOf(of), { method: "DELETE", body: { propagationPolicy: "Background" } });
+    if (parameter("object")) go(here({ object: "" }));
+  };
+  return (
+    <Confirm verb="Delete" of={of} command={kubectl("delete", of)} danger run={(!loss || typed.trim() === of.name) && run}>
+      <p>{loss ?? "This also deletes the objects that it owns."} A deletion cannot be undone.</p>
+      {loss && (
+        <label>
+          Type {of.name} to confirm
+          <input type="text" autofocus value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
+        </label>
+      )}
+    </Confirm>
+  );
+}

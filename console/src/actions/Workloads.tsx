@@ -1,0 +1,81 @@
+import { useState } from "preact/hooks";
+import { readDetail } from "../api/app";
+import { json } from "../api/client";
+import { kubectl, patch, pathOf, type Ref } from "../api/kinds";
+import { useQuery } from "../api/query";
+import { date, imageTag } from "../format";
+import { Diff } from "../parts/Diff";
+import { dotted } from "../parts/Layout";
+import { Loaded } from "../parts/States";
+import { Confirm } from "./Confirm";
+
+export function Scale({ of }: { of: Ref }) {
+  const path = `${pathOf(of)}/scale`;
+  const present = useQuery(path, async (signal) => (await json<{ spec: { replicas?: number } }>(path, { signal })).spec.replicas ?? 0);
+  const [typed, setTyped] = useState<string>();
+  const replicas = typed ?? String(present.data ?? "");
+  return (
+    <Confirm
+      verb="Scale"
+      of={of}
+      command={kubectl("scale", of, `--replicas=${replicas}`)}
+      run={replicas !== "" && (() => patch(path, { spec: { replicas: Number(replicas) } }))}
+    >
+      <label>
+        Replicas
+        <input type="number" min="0" required autofocus value={replicas} onInput={(event) => setTyped(event.currentTarget.value)} />
+      </label>
+    </Confirm>
+  );
+}
+
+/** kubectl refuses a paused Deployment too, because nothing would happen. */
+async function rollOut(of: Ref, body: unknown, type?: string) {
+  const { spec } = await json<{ spec: { paused?: boolean } }>(pathOf(of));
+  if (spec.paused) throw new Error(`The rollout is paused. First run: ${kubectl("rollout resume", of)}`);
+  await patch(pathOf(of), body, type);
+}
+
+export function Restart({ of }: { of: Ref }) {
+  const run = () =>
+    rollOut(of, { spec: { template: { metadata: { annotations: { "kubectl.kubernetes.io/restartedAt": new Date().toISOString() } } } } });
+  return (
+    <Confirm verb="Restart" of={of} command={kubectl("rollout restart", of)} run={run}>
+      <p>A rollout replaces all pods, by the workload's update strategy.</p>
+    </Confirm>
+  );
+}
+
+export function Undo({ of, app }: { of: Ref; app: string }) {
+  const query = useQuery(app, async (signal) => (await readDetail(app, signal)).revisions.filter((revision) => !revision.current));
+  const [index, choose] = useState(0);
+  const chosen = query.data?.[index];
+  return (
+    <Confirm
+      verb="Undo"
+      of={of}
+      command={kubectl("rollout undo", of, ...(chosen ? [`--to-revision=${chosen.number}`] : []))}
+      run={chosen && (() => rollOut(of, chosen.patch, chosen.patchType))}
+    >
+      <Loaded query={query}>
+        {(revisions) =>
+          revisions.length ? (
+            <>
+              <label>
+                Roll back to
+                <select onChange={(event) => choose(event.currentTarget.selectedIndex)}>
+                  {revisions.map(({ number, created, images }) => (
+                    <option key={number}>{dotted(`Revision ${number}`, date(created), ...images.map(imageTag))}</option>
+                  ))}
+                </select>
+              </label>
+              <Diff fields={chosen?.fields} />
+            </>
+          ) : (
+            <p>This workload has no earlier revision.</p>
+          )
+        }
+      </Loaded>
+    </Confirm>
+  );
+}

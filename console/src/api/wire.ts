@@ -1,0 +1,427 @@
+// Code generated from the Go types by make console. DO NOT EDIT.
+
+export const appKinds = ["pod", "replicaset", "deployment", "statefulset", "daemonset", "job", "cronjob", "replicationcontroller", ];
+export const diagnosedKinds = ["pod", "deployment", "statefulset", "daemonset", "replicaset", "replicationcontroller", "job", "cronjob", "service", "persistentvolumeclaim", "ingress", "gateway", "httproute", "grpcroute", "tlsroute", "node", "persistentvolume", ];
+
+/** changes.Change */
+export interface Change {
+  id: string;
+  time: string;
+  type: "created" | "edited" | "deleted" | "rollout" | "scaled" | "restart" | "unhealthy" | "healthy" | "pod" | "event";
+  severity?: "error" | "warning";
+  resource: string;
+  kind: string;
+  namespace?: string;
+  name: string;
+  app?: string;
+  node?: string;
+  author?: string;
+  summary: string;
+  fields?: Array<Field>;
+}
+
+/** changes.Gap */
+export interface Gap {
+  from: string;
+  until: string;
+  namespace?: string;
+  types?: Array<"created" | "edited" | "deleted" | "rollout" | "scaled" | "restart" | "unhealthy" | "healthy" | "pod" | "event">;
+  reason: string;
+}
+
+/** changes.Page */
+export interface Changes {
+  begins: string;
+  changes: Array<Change>;
+  more?: boolean;
+  gaps?: Array<Gap>;
+}
+
+/** detail.Detail */
+export interface Detail {
+  diagnosis: Diagnosis;
+  hosts: Array<Hop>;
+  services: Array<Hop>;
+  volumes: Array<Hop>;
+  pods: Array<PodDetail>;
+  revisions: Array<Revision>;
+  omitted?: Array<string>;
+}
+
+/** detail.Hop */
+export interface Hop {
+  object: string;
+  name: string;
+  detail?: string;
+  problem?: string;
+}
+
+/** detail.PodDetail */
+export interface PodDetail {
+  name: string;
+  summary: Pod;
+  revision?: number;
+  containers: Array<string>;
+  created: string;
+  address?: string;
+  cpu?: number;
+  memory?: number;
+}
+
+/** detail.Revision */
+export interface Revision {
+  number: number;
+  created: string;
+  current?: boolean;
+  images: Array<string>;
+  fields?: Array<Field>;
+  patch?: unknown;
+  patchType?: string;
+}
+
+/** diagnosis.Diagnosis */
+export interface Diagnosis {
+  object: string;
+  namespace?: string;
+  state: string;
+  findings?: Array<Finding>;
+  notes?: Array<string>;
+  checked?: Array<string>;
+  unchecked?: Array<string>;
+  placement?: Explanation;
+  diskImage?: DiskImage;
+  hosts?: Array<string>;
+  addresses?: Array<string>;
+  port?: number;
+}
+
+/** diagnosis.DiskImage */
+export interface DiskImage {
+  health: "Healthy" | "Degraded" | "Unavailable";
+  bytes: number;
+  usedBytes?: number;
+}
+
+/** diagnosis.Finding */
+export interface Finding {
+  severity: "error" | "warning";
+  chain?: Array<string>;
+  cause: string;
+  next: string;
+  command?: string;
+}
+
+/** diff.Field */
+export interface Field {
+  path: string;
+  from?: unknown;
+  to?: unknown;
+}
+
+/** gate.Grant */
+export interface Grant {
+  token: string;
+  expires?: string;
+}
+
+/** gate.Options */
+export interface LoginOptions {
+  relay: boolean;
+  oidc: boolean;
+}
+
+/** logs.Batch */
+export interface Batch {
+  lines?: Array<Line>;
+  notes?: Array<string>;
+  several?: boolean;
+  last?: boolean;
+  failed?: boolean;
+}
+
+/** logs.Line */
+export interface Line {
+  time: string;
+  pod: string;
+  container: string;
+  text: string;
+  deleted?: boolean;
+  partial?: boolean;
+}
+
+/** overview.Count */
+export interface Count {
+  healthy: number;
+  total: number;
+}
+
+/** overview.Elections */
+export interface Elections {
+  count: number;
+  windowSeconds: number;
+  heartbeatMillis: number;
+  configuredMillis: number;
+}
+
+/** overview.Problem */
+export interface ReportedProblem {
+  severity: "error" | "warning";
+  object: string;
+  namespace?: string;
+  reason: string;
+  command: string;
+}
+
+/** overview.Report */
+export interface Report {
+  server: string;
+  time: string;
+  leader: string;
+  errors: number;
+  warnings: number;
+  problems: Array<ReportedProblem>;
+  servers: Array<Server>;
+  nodes: Count;
+  pods: Count;
+  workloads: Count;
+  loadBalancers: Count;
+  sites: Count;
+  certificates: Count;
+  volumes?: Volumes;
+  extensions: Count;
+  requested: Record<string, number>;
+  nextExpiry?: string;
+  lastBackup?: string;
+  nodeVersions: Record<string, number>;
+}
+
+/** overview.Server */
+export interface Server {
+  name: string;
+  voter: boolean;
+  alive: boolean;
+  lag: number;
+  version?: string;
+  lastBackup?: string;
+  backupError?: string;
+  backupSeconds?: number;
+  s3Folder?: string;
+  lastS3Backup?: string;
+  s3Error?: string;
+  elections?: Elections;
+}
+
+/** overview.Volumes */
+export interface Volumes {
+  health: Record<string, number>;
+  bytes: number;
+  usedBytes: number;
+}
+
+/** plan.Edit */
+export interface Edit {
+  before: string;
+  after: string;
+}
+
+/** plan.Object */
+export interface PlannedObject {
+  kind: string;
+  namespace?: string;
+  name: string;
+  action: "create" | "change" | "unchanged" | "refused" | "end" | "place" | "wait";
+  fields?: Array<Field>;
+  reason?: string;
+  warnings?: Array<string>;
+  patch?: Patch;
+}
+
+/** plan.Patch */
+export interface Patch {
+  type: string;
+  body: string;
+}
+
+/** plan.Pod */
+export interface PlannedPod {
+  namespace: string;
+  name: string;
+  action: "create" | "change" | "unchanged" | "refused" | "end" | "place" | "wait";
+  node?: string;
+  reason?: string;
+}
+
+/** plan.Report */
+export interface Plan {
+  revision: number;
+  objects: Array<PlannedObject>;
+  pods: Array<PlannedPod>;
+  blocked?: Array<PlannedObject>;
+  notes?: Array<string>;
+  incomplete?: string;
+}
+
+/** plan.Request */
+export interface PlanRequest {
+  objects: Array<unknown>;
+  namespace: string;
+  enforceNamespace?: boolean;
+  serverSide?: boolean;
+  forceConflicts?: boolean;
+  edit?: Edit;
+}
+
+/** scheduler.Explanation */
+export interface Explanation {
+  namespace: string;
+  name: string;
+  status: string;
+  nodes?: Array<Verdict>;
+  nearest?: string;
+  help?: Array<string>;
+}
+
+/** scheduler.Refusal */
+export interface Refusal {
+  rule: string;
+  reasons: Array<string>;
+}
+
+/** scheduler.Verdict */
+export interface Verdict {
+  node: string;
+  refusals?: Array<Refusal>;
+}
+
+/** series.Charts */
+export interface Charts {
+  begins: string;
+  start: string;
+  stepSeconds: number;
+  series: Array<Series>;
+  notes?: Array<string>;
+}
+
+/** summary.Amount */
+export interface Amount {
+  used?: number;
+  requested?: number;
+  limit?: number;
+}
+
+/** summary.App */
+export interface App {
+  health: "healthy" | "progressing" | "degraded" | "down" | "idle";
+  ready: number;
+  desired: number;
+  images: Array<string>;
+  hosts?: Array<string>;
+  restarts?: number;
+  changed: string;
+  cpu?: Amount;
+  memory?: Amount;
+}
+
+/** summary.Cluster */
+export interface Cluster {
+  server: string;
+  hasLeader: boolean;
+  version: string;
+  history: boolean;
+}
+
+/** summary.Machine */
+export interface Machine {
+  state: "ready" | "lost" | "notReady";
+  since?: string;
+  evictAt?: string;
+  node?: boolean;
+  server?: "leader" | "voter" | "nonvoter";
+  cordoned?: boolean;
+  address?: string;
+  version?: string;
+  cpu?: Amount;
+  memory?: Amount;
+  disk?: Amount;
+  pods?: number;
+}
+
+/** summary.Pod */
+export interface Pod {
+  app: string;
+  node?: string;
+  state: "ready" | "starting" | "waiting" | "failing" | "ending" | "unknown" | "done";
+  reason?: string;
+  restarts?: number;
+}
+
+/** summary.Problem */
+export interface Problem {
+  severity: "error" | "warning";
+  object: string;
+  namespace?: string;
+  app?: string;
+  chain?: Array<string>;
+  cause: string;
+  next?: string;
+  command?: string;
+}
+
+/** summary.Route */
+export interface Route {
+  object: string;
+  path: string;
+  service?: string;
+  app?: string;
+  endpoints: number;
+}
+
+/** summary.Site */
+export interface Site {
+  url?: string;
+  certificateExpires?: string;
+  problem?: string;
+  routes: Array<Route>;
+}
+
+/** summary.Update */
+export interface Update {
+  time: string;
+  reset?: boolean;
+  viewer?: Viewer;
+  cluster?: Cluster;
+  report?: Report;
+  problems?: Record<string, Problem | null>;
+  apps?: Record<string, App | null>;
+  pods?: Record<string, Pod | null>;
+  machines?: Record<string, Machine | null>;
+  sites?: Record<string, Site | null>;
+  volumes?: Record<string, Volume | null>;
+}
+
+/** summary.Viewer */
+export interface Viewer {
+  user: string;
+  namespaces: Array<string>;
+  forbidden?: Array<string>;
+  podsOmitted?: number;
+  problemsOmitted?: number;
+}
+
+/** summary.Volume */
+export interface Volume {
+  phase: string;
+  class?: string;
+  node?: string;
+  app?: string;
+  size: Amount;
+  health?: string;
+}
+
+/** table.Series */
+export interface Series {
+  subject: string;
+  metric: string;
+  values: Array<number | null>;
+  max?: Array<number | null>;
+}

@@ -1,0 +1,82 @@
+import type { ComponentChildren } from "preact";
+import { useEffect, useErrorBoundary, useLayoutEffect } from "preact/hooks";
+import { codeOf, messageOf } from "../api/client";
+import { discover } from "../api/kinds";
+import { cluster, disconnected, followCluster, forgetCluster, nameOf, viewer } from "../api/live";
+import { useQuery } from "../api/query";
+import { closeShells, Dock } from "../dock/Dock";
+import { clockWithSeconds } from "../format";
+import { closeDialog, dialog } from "../parts/Dialog";
+import { Alert, Empty, Skeleton } from "../parts/States";
+import { ChangeDrawer } from "../screens/ChangeDrawer";
+import { ObjectDrawer } from "../screens/ObjectDrawer";
+import { Bar } from "./Bar";
+import { onKey } from "./Keys";
+import { namespace, parameter } from "./route";
+import { current } from "./screens";
+
+/** Everything that a logged-in user sees. */
+export function Frame() {
+  const scope = namespace.value;
+  const { screen, rest } = current.value;
+  const title = [nameOf(rest), screen?.title, "Holt"].filter(Boolean).join(" · ");
+  const [object, change] = [parameter("object"), parameter("change")];
+  useLayoutEffect(() => followCluster(scope), [scope]);
+  useQuery("kinds", discover);
+  useEffect(() => {
+    document.title = title;
+  }, [title]);
+  useLayoutEffect(() => {
+    addEventListener("keydown", onKey);
+    return () => {
+      removeEventListener("keydown", onKey);
+      closeDialog();
+      closeShells();
+      forgetCluster();
+    };
+  }, []);
+  return (
+    <>
+      <header class="top">
+        <a class="skip button" href="#main">
+          Skip to the content
+        </a>
+        <Bar />
+        <Banner />
+      </header>
+      <main id="main" tabIndex={-1} class={disconnected.value && "stale"}>
+        <Boundary key={`${screen?.path}/${rest}`}>
+          {!viewer.value ? <Skeleton heights={[56, 160, 220]} /> : screen ? screen.view(rest) : <Empty title="This page does not exist." />}
+        </Boundary>
+      </main>
+      <Dock />
+      {viewer.value && object && <ObjectDrawer key={object} id={object} />}
+      {viewer.value && change && <ChangeDrawer key={change} id={change} />}
+      {dialog.value}
+    </>
+  );
+}
+
+function Banner() {
+  const lost = disconnected.value;
+  if (lost) {
+    return (
+      <p class="banner" role="alert">
+        <b>Disconnected.</b> {viewer.value && `This is the state of ${clockWithSeconds(lost.since)}, and actions are off. `}
+        {codeOf(lost.error) ? messageOf(lost.error) : "Connecting again…"}
+      </p>
+    );
+  }
+  if (cluster.value?.hasLeader !== false) return null;
+  return (
+    <p class="banner" role="alert">
+      <b>The cluster has no leader.</b> This state may be old, and changes fail until most servers are back.
+    </p>
+  );
+}
+
+/** Keeps a failure of one screen from freezing the page. */
+function Boundary({ children }: { children: ComponentChildren }) {
+  const [error] = useErrorBoundary(reportError);
+  return error ? <Alert>This screen has failed: {messageOf(error)}. Reload the page.</Alert> : children;
+}

@@ -1,0 +1,61 @@
+import { useState } from "preact/hooks";
+import { kinds } from "../api/kinds";
+import { apps, kindOf, machines, nameOf, namespaceOf, pods, sites } from "../api/live";
+import { matches } from "../format";
+import { closeDialog, Dialog } from "../parts/Dialog";
+import { go, to, toApp, toMachine, toObject } from "./route";
+
+function* places(): Generator<[name: string, what: string, address: () => string]> {
+  for (const id of apps.value.keys()) yield [nameOf(id), `${kindOf(id)} in ${namespaceOf(id)}`, () => toApp(id)];
+  for (const id of sites.value.keys()) yield [nameOf(id), `site in ${namespaceOf(id)}`, () => to("/sites", { site: id })];
+  for (const id of machines.value.keys()) yield [id, "machine", () => toMachine(id)];
+  for (const kind of kinds.value) yield [kind.name, kind.id, () => to(`/resources/${kind.id}`)];
+  for (const id of pods.value.keys()) yield [nameOf(id), `pod in ${namespaceOf(id)}`, () => toObject(id.replace("/", "/pod/"))];
+}
+
+export function Search() {
+  const [text, setText] = useState("");
+  const [chosen, choose] = useState(0);
+  const found: { name: string; what: string; address: string }[] = [];
+  for (const [name, what, address] of places()) {
+    if (matches(text, `${name} ${what}`) && found.push({ name, what, address: address() }) === 10) break;
+  }
+  const onKeyDown = (event: KeyboardEvent) => {
+    const place = found[chosen];
+    if (event.key === "ArrowDown") choose(Math.min(chosen + 1, found.length - 1));
+    else if (event.key === "ArrowUp") choose(Math.max(chosen - 1, 0));
+    else if (event.key === "Enter" && place) {
+      closeDialog();
+      go(place.address);
+    } else return;
+    event.preventDefault();
+  };
+  return (
+    <Dialog title="Search">
+      <input
+        type="text"
+        autofocus
+        role="combobox"
+        aria-label="Name"
+        aria-controls="found"
+        aria-expanded={found.length > 0}
+        aria-activedescendant={found[chosen] && `found-${chosen}`}
+        placeholder="An app, pod, machine, site or kind"
+        value={text}
+        onKeyDown={onKeyDown}
+        onInput={(event) => {
+          setText(event.currentTarget.value);
+          choose(0);
+        }}
+      />
+      <div id="found" role="listbox" aria-label="Results" hidden={!found.length}>
+        {found.map(({ name, what, address }, i) => (
+          <a key={address} id={`found-${i}`} href={address} role="option" aria-selected={i === chosen} onClick={closeDialog}>
+            {name} <small>{what}</small>
+          </a>
+        ))}
+      </div>
+      {!found.length && <p class="muted">Nothing has this name.</p>}
+    </Dialog>
+  );
+}

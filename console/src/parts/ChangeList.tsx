@@ -1,0 +1,63 @@
+import { hasHistory } from "../api/history";
+import { nameOf } from "../api/live";
+import type { Query } from "../api/query";
+import type { Change, Changes } from "../api/wire";
+import { date } from "../format";
+import { here } from "../frame/route";
+import { Empty, Loaded, NoHistory } from "./States";
+import { type Column, Table, usePages } from "./Table";
+import { Ago, PodName } from "./Text";
+
+export const toChange = (change: Change) => here({ change: change.id, object: "" });
+
+export const markOf = (change: Change) => `mark ${change.type} ${change.severity ?? ""}`;
+
+const when: Column<Change> = { title: "When", class: "muted", cell: (change) => <Ago time={change.time} /> };
+const object: Column<Change> = {
+  title: "Object",
+  cell: (change) => (
+    <>
+      <PodName name={change.name} app={nameOf(change.app ?? "")} /> <small class="wide">{change.kind}</small>
+    </>
+  ),
+};
+const summary: Column<Change> = {
+  title: "Change",
+  class: "wrap",
+  cell: (change) => (
+    <a class="change" href={toChange(change)}>
+      <i class={markOf(change)} />
+      <span>{change.summary}</span>
+    </a>
+  ),
+};
+const author: Column<Change> = { title: "By", class: "muted wide", cell: (change) => change.author };
+
+interface Props {
+  query: Query<Changes>;
+  size: number;
+  /** All changes are of one object. */
+  single?: boolean;
+  keep?(change: Change, index: number): boolean;
+}
+
+export function ChangeList({ query, size, single, keep = () => true }: Props) {
+  const [rows, more] = usePages(query.data?.changes.filter(keep) ?? [], size);
+  if (!hasHistory()) return <NoHistory />;
+  return (
+    <Loaded query={query}>
+      {({ begins }) =>
+        rows.length ? (
+          <>
+            <Table label="Changes" rows={rows} columns={single ? [when, summary] : [when, object, summary, author]} />
+            {more}
+          </>
+        ) : (
+          <Empty title="No changes.">
+            <p>The history begins on {date(begins)}.</p>
+          </Empty>
+        )
+      }
+    </Loaded>
+  );
+}

@@ -1,0 +1,14 @@
+import { useState } from "preact/hooks";
+import { IconButton } from "./Icon";
+
+/** A command line to copy. */
+export function Command({ line }: { line: string }) {
+  const [copied, setCopied] = useState("");
+  const copy = () => navigator.clipboard.writeText(line).then(() => setCopied(line));
+  return (
+    <div class="command">
+      <code>{line}</code>
+      <IconButton icon={copied === line ? "check" : "copy"} label={copied === line ? "Copied" : "Copy the command"} onClick={copy} />
+    </div>
+  );
+}

@@ -1,0 +1,16 @@
+import type { Field } from "../api/wire";
+
+const text = (value: unknown) => (typeof value === "string" && value ? value : JSON.stringify(value, null, 2));
+
+export const Diff = ({ fields }: { fields: Field[] | undefined }) =>
+  fields?.length ? (
+    <div class="diff card">
+      {fields.map(({ path, from, to }) => (
+        <div key={path}>
+          <code>{path}</code>
+          {from !== undefined && <del>{text(from)}</del>}
+          {to !== undefined && <ins>{text(to)}</ins>}
+        </div>
+      ))}
+    </div>
+  ) : null;

@@ -1,0 +1,47 @@
+import type { Diagnosis, Explanation } from "../api/wire";
+import { Cause } from "./Cause";
+import { Icon } from "./Icon";
+import { Facts } from "./Layout";
+
+/** The answer of holt why. */
+export function Findings({ diagnosis: { findings = [], notes = [], unchecked, placement } }: { diagnosis: Diagnosis }) {
+  if (!findings.length && !notes.length && !unchecked) return null;
+  return (
+    <div class="stack">
+      {findings.length > 0 && (
+        <ul class="card findings" aria-label="Diagnosis">
+          {findings.map((finding) => (
+            <li key={`${finding.chain}${finding.cause}`}>
+              <Icon name={finding.severity} />
+              <Cause {...finding} />
+            </li>
+          ))}
+          {placement?.nodes && (
+            <li>
+              <Placement placement={placement} />
+            </li>
+          )}
+        </ul>
+      )}
+      {notes.map((note) => (
+        <small key={note}>{note}</small>
+      ))}
+      {unchecked && <small>Not checked: {unchecked.join("; ")}</small>}
+    </div>
+  );
+}
+
+/** The scheduler's verdicts. Nodes with the same reasons share a line. */
+function Placement({ placement }: { placement: Explanation }) {
+  const groups = Map.groupBy(
+    placement.nodes ?? [],
+    (node) => node.refusals?.flatMap((refusal) => refusal.reasons).join("; ") ?? "has room",
+  );
+  const lines = [...groups].map(([reason, [first, ...others]]) => [first?.node + (others.length ? ` +${others.length}` : ""), reason]);
+  return (
+    <details open={lines.length <= 5}>
+      <summary>What each machine says to {placement.name}</summary>
+      <Facts of={Object.fromEntries(lines)} />
+    </details>
+  );
+}

@@ -1,0 +1,71 @@
+// What a view shows instead of its data.
+import type { ComponentChildren } from "preact";
+import { codeOf } from "../api/client";
+import { viewer } from "../api/live";
+import type { Query } from "../api/query";
+import { Icon } from "./Icon";
+
+/** Grey shapes, which appear only if the wait is long. */
+export const Skeleton = ({ heights }: { heights: number[] }) => (
+  <div class="skeleton stack" role="status" aria-label="Loading">
+    {heights.map((height) => (
+      <div key={height} style={{ height: `${height}px` }} />
+    ))}
+  </div>
+);
+
+export const Empty = ({ title, children }: { title: string; children?: ComponentChildren }) => (
+  <div class="empty">
+    <b>{title}</b>
+    {children}
+  </div>
+);
+
+export const Alert = ({ children }: { children: ComponentChildren }) => (
+  <p class="alert" role="alert">
+    <Icon name="error" />
+    <span>{children}</span>
+  </p>
+);
+
+export const Forbidden = ({ resource }: { resource: string }) => (
+  <Empty title="You may not see this.">
+    <p>
+      {viewer.value?.user} lacks the right to list {resource}. An administrator can grant it with a role binding.
+    </p>
+  </Empty>
+);
+
+export const NoHistory = () => (
+  <Empty title="History is off.">
+    <p>
+      This server runs with <code>--history=false</code>, so it keeps no changes and no metrics.
+    </p>
+  </Empty>
+);
+
+/** Shows a query's data. Old data outlasts a lost connection, but not a deletion or a lost right. */
+export function Loaded<T>({
+  query: { data, error },
+  height = 120,
+  children,
+}: {
+  query: Query<T>;
+  height?: number;
+  children(data: T): ComponentChildren;
+}) {
+  const title = { 403: "You may not see this.", 404: "This does not exist." }[codeOf(error)];
+  if (title)
+    return (
+      <Empty title={title}>
+        <p>{error?.message}</p>
+      </Empty>
+    );
+  if (data === undefined) return error ? <Alert>{error.message}</Alert> : <Skeleton heights={[height]} />;
+  return (
+    <>
+      {codeOf(error) > 0 && <small>This may be old: {error?.message}</small>}
+      {children(data)}
+    </>
+  );
+}

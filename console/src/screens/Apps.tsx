@@ -1,0 +1,84 @@
+import { useCharts } from "../api/history";
+import { apps, forbidden, type Item, kindOf, nameOf, namespaceOf, podsByApp, sorted } from "../api/live";
+import type { App } from "../api/wire";
+import { imageTag, matches } from "../format";
+import { parameter, toApp } from "../frame/route";
+import { Cells } from "../parts/Cells";
+import { Sparkline } from "../parts/Chart";
+import { Command } from "../parts/Command";
+import { dotted, Filter, Title } from "../parts/Layout";
+import { Empty, Forbidden } from "../parts/States";
+import { Table, usePages } from "../parts/Table";
+import { Ago } from "../parts/Text";
+
+export const tones = { healthy: "healthy", idle: "muted", progressing: "accent", degraded: "warning", down: "error" };
+
+export function Apps() {
+  const all = sorted(apps);
+  const found = all.filter((app) => matches(parameter("filter"), [app.id, app.health, app.hosts, app.images].join(" ")));
+  const counts = [...Map.groupBy(all, (app) => app.health)].sort().map(([health, group]) => `${group.length} ${health}`);
+  return (
+    <>
+      <Title text="Apps" below={dotted(...counts)}>
+        <Filter />
+      </Title>
+      {all.length && !found.length ? <Empty title="No app matches the filter." /> : <AppTable apps={found} />}
+    </>
+  );
+}
+
+const firstOf = (list: string[] = []) => (
+  <>
+    {list[0]} {list.length > 1 && <small>+{list.length - 1}</small>}
+  </>
+);
+
+export const AppLink = ({ id }: { id: string }) => (
+  <>
+    <a href={toApp(id)} title={kindOf(id)}>
+      {nameOf(id)}
+    </a>{" "}
+    <small>{namespaceOf(id)}</small>
+  </>
+);
+
+export function AppTable({ apps }: { apps: Item<App>[] }) {
+  const [rows, more] = usePages(apps, 50);
+  const charts = useCharts(rows.map((app) => `app/${app.id}`)).data;
+  const use = (metric: "cpu" | "memory") => (app: Item<App>) => (
+    <Sparkline charts={charts} subject={`app/${app.id}`} metric={metric} value={app[metric]?.used} />
+  );
+  if (forbidden("apps")) return <Forbidden resource="pods or workloads" />;
+  if (!apps.length)
+    return (
+      <Empty title="No apps yet.">
+        <Command line="kubectl create deployment web --image=nginx" />
+      </Empty>
+    );
+  return (
+    <div class="stack">
+      <Table
+        label="Apps"
+        rows={rows}
+        columns={[
+          { title: "App", cell: (app) => <AppLink id={app.id} /> },
+          {
+            title: "Pods",
+            cell: (app) => (
+              <div class="row">
+                <Cells pods={podsByApp.value.get(app.id)} limit={8} />
+                {app.health !== "healthy" && <small class={tones[app.health]}>{app.health}</small>}
+              </div>
+            ),
+          },
+          { title: "Host", class: "wide", cell: (app) => firstOf(app.hosts) },
+          { title: "Image", class: "wide muted", cell: (app) => firstOf(app.images.map(imageTag)) },
+          { title: "CPU", class: "wide number", cell: use("cpu") },
+          { title: "Memory", class: "number", cell: use("memory") },
+          { title: "Changed", class: "wide number muted", cell: (app) => <Ago time={app.changed} /> },
+        ]}
+      />
+      {more}
+    </div>
+  );
+}

@@ -1,0 +1,104 @@
+import { edits, hasHistory, notable, useChanges } from "../api/history";
+import { apps, cluster, forbidden, machines, nameOf, pods, podsByNode, problems, sites, sorted, viewer } from "../api/live";
+import { count } from "../format";
+import { namespace, to } from "../frame/route";
+import { Legend } from "../parts/Cells";
+import { ChangeList } from "../parts/ChangeList";
+import { Command } from "../parts/Command";
+import { Icon } from "../parts/Icon";
+import { dotted, Section, Title } from "../parts/Layout";
+import { MachineCards, Unplaced } from "../parts/MachineCards";
+import { Forbidden } from "../parts/States";
+import { AppTable } from "./Apps";
+import { Problems } from "./Problems";
+import { verdict } from "./verdict";
+
+export function Home() {
+  const changes = useChanges({ namespace: namespace.value, type: notable.join(), limit: 5 });
+  const lastEdits = useChanges({ namespace: namespace.value, type: edits.join(), limit: 100 }, problems.value.size > 0);
+  const omitted = viewer.value?.podsOmitted;
+  if (forbidden("apps") && forbidden("machines"))
+    return (
+      <>
+        <Title text="Home" />
+        <Forbidden resource="pods or workloads" />
+      </>
+    );
+  return (
+    <>
+      <Verdict />
+      <Problems problems={sorted(problems)} edits={lastEdits.data?.changes} omitted={viewer.value?.problemsOmitted} />
+      {forbidden("machines") ? (
+        <Section title="Apps">
+          <AppTable apps={sorted(apps)} />
+        </Section>
+      ) : (
+        <Section title="Machines" beside={<Legend pods={[...pods.value.values()]} />}>
+          <MachineCards machines={sorted(machines)} />
+          <Unplaced pods={podsByNode.value.get("")} />
+          {!!omitted && <small>{count(omitted, "healthy pod")} are not drawn. Choose a namespace to see them.</small>}
+        </Section>
+      )}
+      {!apps.value.size && !namespace.value && !forbidden("report") && <FirstSteps />}
+      {hasHistory() && (
+        <Section
+          title="Last changes"
+          beside={
+            <a class="link" href={to("/timeline")}>
+              All changes
+            </a>
+          }
+        >
+          <ChangeList query={changes} size={5} />
+        </Section>
+      )}
+    </>
+  );
+}
+
+function Verdict() {
+  const troubled = new Set(sorted(problems).map((problem) => problem.app));
+  const { tone, text, rest } = cluster.value?.hasLeader
+    ? verdict({
+        apps: [...apps.value.values()].map(({ id, health }) => ({ name: nameOf(id), health, hasProblem: troubled.has(id) })),
+        machines: sorted(machines),
+        problems: sorted(problems),
+      })
+    : ({ tone: "error", text: "The cluster has no leader.", rest: "" } as const);
+  const facts = dotted(
+    !forbidden("machines") && count(machines.value.size, "machine"),
+    !forbidden("apps") && count(apps.value.size, "app"),
+    !forbidden("pods") && count(pods.value.size + (viewer.value?.podsOmitted ?? 0), "pod"),
+    !forbidden("sites") && count(sites.value.size, "site"),
+    namespace.value && `in ${namespace.value}`,
+  );
+  return (
+    <div class="verdict">
+      <Icon name={tone} />
+      <h1 aria-live="polite">
+        {text} <span class="muted">{rest}</span>
+      </h1>
+      <p class="muted">{facts}</p>
+    </div>
+  );
+}
+
+const firstSteps = {
+  "Deploy an app": "kubectl create deployment web --image=nginx",
+  "Add a machine": "holt token create --role agent",
+  "Turn on automatic HTTPS":
+    "kubectl -n kube-system create secret generic holt-acme --from-literal=email=ops@example.com --from-literal=accept-terms=true",
+};
+
+const FirstSteps = () => (
+  <Section title="First steps">
+    <div class="charts">
+      {Object.entries(firstSteps).map(([title, line]) => (
+        <div key={title} class="card padded stack">
+          <b>{title}</b>
+          <Command line={line} />
+        </div>
+      ))}
+    </div>
+  </Section>
+);

@@ -1,0 +1,94 @@
+import { Buttons } from "../actions/Buttons";
+import { latest, notable, useChanges, useCharts } from "../api/history";
+import { refOf } from "../api/kinds";
+import { forbidden, type Item, machines, nameOf, podsByNode, problems, sorted } from "../api/live";
+import type { Pod } from "../api/wire";
+import { selection, toObject } from "../frame/route";
+import { ChangeList } from "../parts/ChangeList";
+import { ChartRange, ChartRow, range, Sparkline } from "../parts/Chart";
+import { dotted, Section, Title } from "../parts/Layout";
+import { MachineCard, roleOf } from "../parts/MachineCards";
+import { Empty, Forbidden } from "../parts/States";
+import { Table, usePages } from "../parts/Table";
+import { PodName } from "../parts/Text";
+import { AppLink } from "./Apps";
+import { Problems } from "./Problems";
+
+export function Machine({ name }: { name: string }) {
+  const machine = machines.value.get(name);
+  const ref = machine?.node ? refOf(`/node/${name}`) : undefined;
+  const subject = `node/${name}`;
+  const pods = podsByNode.value.get(name);
+  const charts = useCharts([subject], range());
+  const changes = useChanges({ node: name, type: notable.join(), limit: 200, ...selection.value?.query });
+  if (forbidden("machines"))
+    return (
+      <>
+        <Title text={name} />
+        <Forbidden resource="nodes" />
+      </>
+    );
+  return (
+    <>
+      <Title text={name} below={machine && dotted(machine.node && "node", roleOf(machine), machine.address, machine.version)}>
+        {ref && <Buttons of={ref} />}
+      </Title>
+      <Problems problems={sorted(problems).filter(({ object }) => object === subject || object === `server/${name}`)} />
+      {machine ? <MachineCard machine={machine} pods={pods} /> : <Empty title="The cluster has no machine of this name." />}
+      {machine?.node && (
+        <Section title="Use" beside={<ChartRange charts={charts.data} />}>
+          <ChartRow
+            query={charts}
+            marks={changes.data?.changes ?? []}
+            lines={(["cpu", "memory", "disk"] as const).map((metric) => ({ subject, metric, limit: machine[metric]?.limit }))}
+          />
+        </Section>
+      )}
+      {pods && <Pods pods={pods} />}
+      <Section title="Changes">
+        <ChangeList query={changes} size={8} />
+      </Section>
+    </>
+  );
+}
+
+/** The pods with the most memory come first. */
+function Pods({ pods }: { pods: Item<Pod>[] }) {
+  const charts = useCharts(pods.map((pod) => `pod/${pod.id}`)).data;
+  const memory = (pod: Item<Pod>) => latest(charts, `pod/${pod.id}`, "memory") ?? 0;
+  const [rows, more] = usePages(
+    pods.toSorted((a, b) => memory(b) - memory(a)),
+    20,
+  );
+  return (
+    <Section title="Pods">
+      <Table
+        label="Pods"
+        rows={rows}
+        columns={[
+          {
+            title: "Pod",
+            cell: ({ id, app }) => (
+              <a href={toObject(id.replace("/", "/pod/"))}>
+                <PodName name={nameOf(id)} app={nameOf(app)} />
+              </a>
+            ),
+          },
+          {
+            title: "State",
+            cell: ({ state, reason }) => (
+              <div class="row">
+                <i class={`cell ${state}`} />
+                {reason ?? state}
+              </div>
+            ),
+          },
+          { title: "App", class: "wide", cell: ({ app }) => <AppLink id={app} /> },
+          { title: "CPU", class: "number wide", cell: ({ id }) => <Sparkline charts={charts} subject={`pod/${id}`} metric="cpu" /> },
+          { title: "Memory", class: "number", cell: ({ id }) => <Sparkline charts={charts} subject={`pod/${id}`} metric="memory" /> },
+        ]}
+      />
+      {more}
+    </Section>
+  );
+}

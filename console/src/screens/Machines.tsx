@@ -1,0 +1,139 @@
+import { apps, forbidden, machines, nameOf, namespaceOf, report, sorted, volumes } from "../api/live";
+import type { Report, Server } from "../api/wire";
+import { bytes, cores, count, known, matches, type Unit } from "../format";
+import { parameter, toApp, toMachine, toObject } from "../frame/route";
+import { dotted, Filter, Section, Title } from "../parts/Layout";
+import { MachineCards } from "../parts/MachineCards";
+import { Meter } from "../parts/Meter";
+import { Forbidden } from "../parts/States";
+import { Table, usePages } from "../parts/Table";
+import { Ago } from "../parts/Text";
+import { AppLink } from "./Apps";
+
+export function Machines() {
+  const all = sorted(machines);
+  const versions = [...Map.groupBy(all, (machine) => machine.version)].map(
+    ([version, group]) => version && `${group.length} on ${version}`,
+  );
+  return (
+    <>
+      <Title text="Machines" below={dotted(...versions)}>
+        {!forbidden("machines") && <Filter />}
+      </Title>
+      {forbidden("machines") ? (
+        <Forbidden resource="nodes" />
+      ) : (
+        <div class="stack">
+          <MachineCards
+            machines={all.filter((machine) => matches(parameter("filter"), `${machine.id} ${machine.state} ${machine.version}`))}
+          />
+          <small>A bar is what the machine uses. Its tick is what the pods request.</small>
+        </div>
+      )}
+      {apps.value.size > 0 && (
+        <div class="halves">
+          <Consumers title="Most CPU" metric="cpu" unit={cores} />
+          <Consumers title="Most memory" metric="memory" unit={bytes} />
+        </div>
+      )}
+      {forbidden("volumes") ? <Forbidden resource="persistentvolumeclaims" /> : volumes.value.size > 0 && <Volumes />}
+      {report.value && <Servers report={report.value} />}
+    </>
+  );
+}
+
+function Consumers({ title, metric, unit }: { title: string; metric: "cpu" | "memory"; unit: Unit }) {
+  const rows = sorted(apps)
+    .map((app) => ({ id: app.id, ...app[metric] }))
+    .sort((a, b) => (b.used ?? 0) - (a.used ?? 0));
+  return (
+    <Section title={title}>
+      <Table
+        label={title}
+        rows={rows.slice(0, 5)}
+        columns={[
+          { title: "App", class: "wrap", cell: ({ id }) => <AppLink id={id} /> },
+          { title: "Used", class: "number", cell: ({ used }) => known(unit, used) },
+          { title: "Requested", class: "number muted", cell: ({ requested }) => known(unit, requested) },
+          { title: "Limit", class: "number muted wide", cell: ({ limit }) => known(unit, limit) },
+        ]}
+      />
+    </Section>
+  );
+}
+
+function Volumes() {
+  const fullest = sorted(volumes).map((volume) => ({ ...volume, part: (volume.size.used ?? 0) / (volume.size.limit || 1) }));
+  const [rows, more] = usePages(
+    fullest.sort((a, b) => b.part - a.part),
+    10,
+  );
+  return (
+    <Section title="Volumes">
+      <Table
+        label="Volumes"
+        rows={rows}
+        columns={[
+          {
+            title: "Claim",
+            cell: ({ id }) => (
+              <>
+                <a href={toObject(id.replace("/", "/persistentvolumeclaim/"))}>{nameOf(id)}</a>{" "}
+                <small class="wide">{namespaceOf(id)}</small>
+              </>
+            ),
+          },
+          { title: "App", class: "wide", cell: ({ app }) => app && <a href={toApp(app)}>{nameOf(app)}</a> },
+          { title: "Machine", class: "wide", cell: ({ node }) => node },
+          { title: "Class", class: "wide muted", cell: (volume) => volume.class },
+          { title: "State", class: "wide", cell: ({ phase, health }) => dotted(phase, health) },
+          { title: "Use", cell: ({ size }) => <Meter amount={size} unit={bytes} /> },
+        ]}
+      />
+      {more}
+    </Section>
+  );
+}
+
+function Servers({ report: { servers, leader } }: { report: Report }) {
+  const voters = servers.filter((server) => server.voter);
+  const spare = voters.filter((server) => server.alive).length - (Math.floor(voters.length / 2) + 1);
+  const quorum =
+    spare < 0
+      ? "The quorum is lost."
+      : spare
+        ? `The quorum survives the loss of ${count(spare, "server")}.`
+        : "The quorum has no server to spare.";
+  const role = ({ name, alive, voter }: Server) =>
+    alive ? name === leader ? "leader" : voter ? "follower" : "no vote" : <span class="error">does not answer</span>;
+  return (
+    <Section title="Raft and backups" beside={<small>{quorum}</small>}>
+      <Table
+        label="Servers"
+        rows={servers.map((server) => ({ ...server, id: server.name }))}
+        columns={[
+          { title: "Server", cell: ({ name }) => <a href={toMachine(name)}>{name}</a> },
+          { title: "Role", cell: role },
+          { title: "Version", class: "wide muted", cell: ({ version }) => version },
+          { title: "Last backup", cell: (s) => s.alive && <Backup on={!!s.backupSeconds} last={s.lastBackup} error={s.backupError} /> },
+          {
+            title: "Copy in S3",
+            class: "wide",
+            cell: (s) => s.alive && <Backup on={!!s.s3Folder} last={s.lastS3Backup} error={s.s3Error} />,
+          },
+          { title: "Entries behind", class: "number wide", cell: ({ alive, lag }) => (alive ? lag : "–") },
+        ]}
+      />
+    </Section>
+  );
+}
+
+function Backup({ on, last, error }: { on: boolean; last?: string; error?: string }) {
+  if (error)
+    return (
+      <span class="error" title={error}>
+        {error}
+      </span>
+    );
+  return last ? <Ago time={last} /> : <span class="muted">{on ? "none yet" : "off"}</span>;
+}

@@ -1,0 +1,82 @@
+import { useState } from "preact/hooks";
+import { Buttons } from "../actions/Buttons";
+import { codeOf, json, withQuery } from "../api/client";
+import { hasHistory, useChanges } from "../api/history";
+import { idOf, kindNamed, kinds, kubectl, labelOf, pathOf, type Ref, readYAML, refOf } from "../api/kinds";
+import { pods } from "../api/live";
+import { useQuery } from "../api/query";
+import { type Diagnosis, diagnosedKinds } from "../api/wire";
+import { go, here } from "../frame/route";
+import { ChangeList } from "../parts/ChangeList";
+import { Command } from "../parts/Command";
+import { Dialog } from "../parts/Dialog";
+import { Findings } from "../parts/Findings";
+import { Facts } from "../parts/Layout";
+import { Empty, Loaded, Skeleton } from "../parts/States";
+import { AppLink } from "./Apps";
+
+/** Any object: its diagnosis, its history and its YAML. */
+export function ObjectDrawer({ id }: { id: string }) {
+  const ref = refOf(id);
+  return (
+    <Dialog title={ref ? labelOf(ref) : "Object"} shape="drawer" onClose={() => go(here({ object: "" }))}>
+      {ref ? (
+        <Details of={ref} />
+      ) : kinds.value.length ? (
+        <Empty title="This link names no object of the API." />
+      ) : (
+        <Skeleton heights={[300]} />
+      )}
+    </Dialog>
+  );
+}
+
+function Details({ of }: { of: Ref }) {
+  const { kind, namespace, name } = of;
+  const secret = kind.id === "secrets";
+  const [revealed, reveal] = useState(!secret);
+  const pod = kind.id === "pods" ? pods.value.get(`${namespace}/${name}`) : undefined;
+  const yaml = useQuery(revealed ? idOf(of) : "", (signal) => readYAML(of, signal), { every: 3000, on: [pod] });
+  const why = withQuery("/holt/v1/diagnosis", { kind: kind.id, namespace, name });
+  const diagnosed = diagnosedKinds.some((word) => kindNamed(word)?.id === kind.id);
+  const diagnosis = useQuery(diagnosed ? why : "", (signal) => json<Diagnosis>(why, { signal }), { every: 10_000, on: [yaml.data] });
+  const found = diagnosis.error ? undefined : diagnosis.data;
+  const changes = useChanges({ namespace, resource: kind.id, name, limit: 100 });
+  return (
+    <>
+      {codeOf(yaml.error) !== 404 && (
+        <div class="row">
+          <Buttons of={of} />
+        </div>
+      )}
+      <Facts of={{ Namespace: namespace, State: found?.state, App: pod && <AppLink id={pod.app} />, Machine: pod?.node }} />
+      {found && <Findings diagnosis={found} />}
+      {hasHistory() && !!changes.data?.changes.length && <ChangeList query={changes} size={4} single />}
+      {secret && yaml.data && !yaml.error && <SecretValues key={yaml.data} of={of} />}
+      {revealed ? (
+        <Loaded query={yaml} height={300}>
+          {(text) => <pre class="card padded">{text}</pre>}
+        </Loaded>
+      ) : (
+        <Empty title="The values of this Secret are not loaded.">
+          <button type="button" onClick={() => reveal(true)}>
+            Show the values
+          </button>
+        </Empty>
+      )}
+      <Command line={kubectl("get", of, "-o", "yaml")} />
+    </>
+  );
+}
+
+function SecretValues({ of }: { of: Ref }) {
+  const query = useQuery(idOf(of), (signal) => json<{ data?: Record<string, string | null> }>(pathOf(of), { signal }));
+  const decode = (value: string) => new TextDecoder().decode(Uint8Array.from(atob(value), (byte) => byte.charCodeAt(0)));
+  return (
+    <Loaded query={query}>
+      {({ data = {} }) => (
+        <Facts of={Object.fromEntries(Object.entries(data).map(([key, value]) => [key, <pre key={key}>{decode(value ?? "")}</pre>]))} />
+      )}
+    </Loaded>
+  );
+}
