@@ -11,7 +11,7 @@ import (
 )
 
 // kubectlVerbs are the commands of kubectl that are also commands of holt.
-const kubectlVerbs = "annotate apply cordon cp create delete describe diff drain edit events exec explain get label " +
+const kubectlVerbs = "annotate apply cordon cp create delete describe diff drain edit events exec explain get label logs " +
 	"patch port-forward rollout run scale top uncordon wait"
 
 func newKubectlCommands() []*cobra.Command {

@@ -14,11 +14,11 @@ func TestLogsPage(t *testing.T) {
 	page.typeSection("The logs of a deleted pod", "\nasked to end")
 	for _, check := range []string{
 		`kubectl logs $pod 2>&1 | grep NotFound`,
-		`holt logs never 2>&1 | grep 'no log of a deleted pod'`,
-		`holt logs -l app=whoami --prefix | grep '^\[pod/whoami-'`, // kubectl's flags
+		`holt tail never 2>&1 | grep 'no log of a deleted pod'`,
+		`holt logs -l app=whoami --prefix | grep '^\[pod/whoami-'`, // it stays kubectl logs
 		`kubectl rollout status deployment/whoami`,
 		`kubectl delete deployment/whoami --cascade=foreground`,
-		`test $(holt logs deploy/whoami | grep -c 'asked to end') = 3`,
+		`test $(holt tail deploy/whoami | grep -c 'asked to end') = 3`,
 	} {
 		page.typeLine(check)
 	}

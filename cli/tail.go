@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/cli/kubectl"
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/podlogs"
@@ -24,27 +22,27 @@ import (
 	"github.com/holt-project/holt/server/history/logs"
 )
 
-type logsOptions struct {
+type tailOptions struct {
 	kubeconfig, namespace, container, node string
 	follow, timestamps                     bool
 	since                                  time.Duration
 	tail                                   int
 }
 
-func newLogs() *cobra.Command {
-	var o logsOptions
+func newTail() *cobra.Command {
+	var o tailOptions
 	cmd := &cobra.Command{
-		Use:   "logs POD | KIND/NAME",
+		Use:   "tail POD | KIND/NAME",
 		Short: "Print the logs of a pod or a workload, also of deleted pods",
 		Long: `Print the logs of a pod or a workload, also of deleted pods.
 
 The lines of all containers are merged by time, with the run before a container's last restart.
 If they come from several containers, each line begins with [POD/CONTAINER]. Notes on stderr say what is left out.
 A node keeps the end of a deleted pod's logs for up to 24 hours. The command needs the right to get pods/log.
-With any other argument of kubectl logs, such as --previous, -l or --tail=-1, the command runs kubectl logs.`,
-		RunE: o.run, ValidArgsFunction: newKubectl("logs", "", "logs").ValidArgsFunction,
+holt logs is kubectl logs: it prints the whole, unchanged output of one living container.`,
+		Args: cobra.ExactArgs(1),
+		RunE: o.run,
 	}
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return runKubectlLogs(err) })
 	kubeconfigFlag(cmd, &o.kubeconfig)
 	f := cmd.Flags()
 	f.StringVarP(&o.namespace, "namespace", "n", "", "the object's namespace, if not that of the kubeconfig's context")
@@ -57,27 +55,25 @@ With any other argument of kubectl logs, such as --previous, -l or --tail=-1, th
 	return cmd
 }
 
-// runKubectlLogs replaces the process, and returns only if that fails. In v0.2.0, holt logs is kubectl logs with all its flags.
-func runKubectlLogs(reason error) error {
-	return errors.Join(reason, kubectl.Exec(os.Args[1:], adminKubeconfig))
-}
-
-func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
-	app, ok := parseLogsObject(args)
-	if !ok || o.since < 0 || o.tail < 0 || o.tail > podlogs.MaxLines {
-		return runKubectlLogs(errors.New("these arguments need kubectl: see holt logs --help"))
+func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
+	app, ok := parseApp(args[0])
+	switch {
+	case !ok:
+		return fmt.Errorf("%q is no pod and no workload: give a name such as web-0 or deployment/web", args[0])
+	case o.since < 0:
+		return errors.New("--since must be positive, such as 10m")
+	case o.tail < 0 || o.tail > podlogs.MaxLines:
+		return fmt.Errorf("--tail must be from 0 to %d; holt logs prints a living container's whole log", podlogs.MaxLines)
 	}
 	c, namespace, err := connectAll(cmd.Context(), o.kubeconfig)
 	if err != nil {
-		cmd.PrintErrf("note: %v; kubectl logs runs instead\n", err)
-		return runKubectlLogs(nil)
+		return err
 	}
 	defer c.Close()
 	app.Namespace = cmp.Or(o.namespace, namespace, "default")
 	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: logs.Path, Query: o.query(app, cmd.Flags().Changed("tail"))})
 	if lacksLogsPath(err) {
-		cmd.PrintErrln("note: this server has no merged logs and no logs of deleted pods until it is upgraded; kubectl logs runs instead")
-		return runKubectlLogs(nil)
+		return fmt.Errorf("this server's release has no merged logs; run holt upgrade, or use holt logs: %w", err)
 	}
 	if err != nil {
 		return err
@@ -91,7 +87,7 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 }
 
 // query leaves out the default tail, so that the server tells when it cuts the backlog.
-func (o *logsOptions) query(app fsm.Key, hasTail bool) string {
+func (o *tailOptions) query(app fsm.Key, hasTail bool) string {
 	query := url.Values{"app": {apps.ID(app)}, "container": {o.container}, "node": {o.node}, "follow": {strconv.FormatBool(o.follow)}}
 	if o.since > 0 {
 		query.Set("since", time.Now().Add(-o.since).Format(time.RFC3339Nano))
@@ -102,11 +98,8 @@ func (o *logsOptions) query(app fsm.Key, hasTail bool) string {
 	return query.Encode()
 }
 
-func parseLogsObject(args []string) (fsm.Key, bool) {
-	if len(args) != 1 {
-		return fsm.Key{}, false
-	}
-	word, name, hasKind := strings.Cut(args[0], "/")
+func parseApp(arg string) (fsm.Key, bool) {
+	word, name, hasKind := strings.Cut(arg, "/")
 	if !hasKind {
 		word, name = "pod", word
 	}
