@@ -21,8 +21,8 @@ console-check: console/node_modules ## lint, type check and unit tests of consol
 browser: console/node_modules
 	$(call install,$(if $(shell command -v chromium google-chrome),,chromium fonts-dejavu-core))
 
-e2e-console: build images kubectl test-packages browser ## only the tests of the console in Chromium
+e2e-console: build images kubectl test-packages postgresql browser ## only the tests of the console in Chromium
 	$(E2E) -v ./e2e/console
 
-console-pictures: build images kubectl test-packages browser ## the manual's pictures, and every screen in bin/pictures, after FOR=20m of traffic
+console-pictures: build images kubectl test-packages postgresql browser ## the manual's pictures, and every screen in bin/pictures, after FOR=20m of traffic
 	go run ./e2e/console/pictures $(if $(FOR),-for $(FOR))
