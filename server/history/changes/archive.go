@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -27,7 +28,7 @@ type archive struct {
 	log  *slog.Logger
 
 	lastNumber  uint64
-	progressKey string
+	progressKey string // is empty until this process has saved the progress
 	failing     bool
 }
 
@@ -36,9 +37,19 @@ func (a *archive) run(ctx context.Context, ring encryption.Ring) {
 	a.load(ring)
 	close(a.loaded)
 	for sleep.OrWake(ctx, flushEvery, a.filling) {
-		a.report(cmp.Or(a.flush(false), a.tidy(ctx)))
+		a.report(cmp.Or(a.flush(), a.tidy(func() bool { return ctx.Err() != nil || len(a.filling) > 0 })))
 	}
-	a.report(cmp.Or(a.flush(true), a.tidy(context.WithoutCancel(ctx))))
+	a.report(cmp.Or(a.flush(), a.tidy(func() bool { return false })))
+	p := a.position()
+	p.Stopped, p.Bytes = true, a.size()
+	a.report(a.save(a.keys.Ring(), p))
+}
+
+func (a *archive) size() (bytes int) {
+	for _, s := range a.segments {
+		bytes += s.size
+	}
+	return bytes
 }
 
 // report logs the first of a series of failures.
@@ -64,9 +75,18 @@ func (a *archive) load(ring encryption.Ring) {
 			a.report(os.Remove(filepath.Join(a.dir, e.Name())))
 		}
 	}
+	if p := a.progress; damage == nil && p.Stopped && a.size() < p.Bytes {
+		damage = errors.New("a file is missing or cut short")
+		a.addGap(gap{From: p.Begins, Until: p.Seen, Reason: reasonDamage})
+	}
 	if damage != nil {
 		a.log.Warn("a part of the history of changes is unreadable, and is dropped", "folder", a.dir, "error", damage)
 	}
+	a.resume()
+}
+
+// resume makes the progress fit the segments.
+func (a *archive) resume() {
 	p := &a.progress
 	p.Begins = cmp.Or(p.Begins, time.Now())
 	for _, s := range a.segments { // after a crash, the segments may be ahead of progressFile
@@ -82,7 +102,6 @@ func (a *archive) load(ring encryption.Ring) {
 func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 	c, err := a.read(ring, number, time.Time{})
 	if number == progressFile {
-		a.progressKey = c.key
 		return cmp.Or(err, json.Unmarshal(c.head, &a.progress))
 	}
 	s := &segment{number: number, size: c.size, ring: ring}
@@ -106,14 +125,14 @@ func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 }
 
 // flush appends the pending lines, and then saves the progress. It leaves the disk alone if nothing is new.
-func (a *archive) flush(stopping bool) error {
+func (a *archive) flush() error {
 	ring, p, dirty := a.keys.Ring(), a.position(), false
 	a.locked(func() {
 		a.writing, a.pending, a.pendingBytes = a.pending, map[stream]buffer{}, 0
 		dirty, a.dirty = a.dirty, false
 	})
 	defer a.locked(func() { a.writing = nil })
-	if !dirty && !stopping && a.progressKey == ring.Primary() {
+	if !dirty && a.progressKey == ring.Primary() {
 		return nil
 	}
 	unprepared := a.prepare()
@@ -127,7 +146,7 @@ func (a *archive) flush(stopping bool) error {
 			a.addGap(gapOf(s, lines, reasonDisk))
 		}
 	}
-	p.Gaps, p.Stopped = a.position().Gaps, stopping
+	p.Gaps, p.Stopped = a.position().Gaps, false
 	return cmp.Or(failure, a.save(ring, p))
 }
 
@@ -163,7 +182,9 @@ func (a *archive) write(ring encryption.Ring, to stream, lines []string) (rest [
 	case before.size == 0:
 		_ = os.Remove(a.path(before.number)) // the next start drops a torn file too
 	default:
-		before.closed, before.size = true, after.size
+		if before.closed = os.Truncate(a.path(before.number), int64(before.size)) != nil; before.closed {
+			before.size = after.size
+		}
 		a.publish(&before)
 	}
 	return lines, err

@@ -46,7 +46,7 @@ func (b *batch) record() {
 	for _, e := range all {
 		b.event(e)
 	}
-	if b.late = false; !b.checkDue.IsZero() && !b.now.Before(later(b.checkDue, b.checkAllowed)) {
+	if !b.checkDue.IsZero() && !b.now.Before(later(b.checkDue, b.checkAllowed)) {
 		b.checkHealth()
 	}
 }
@@ -130,12 +130,15 @@ func (b *batch) identify(r *record, o *fsm.Object) {
 }
 
 // add dates a record by the clock. A late record keeps its object's time if that is plausible, and otherwise leaves a gap.
+// A late change of health is then recorded at the end of the gap.
 func (b *batch) add(s stream, r *record) {
 	if !b.late {
 		r.Time = time.Now()
 	} else if r.Time.Before(b.seen.Add(-maxDelay)) || r.Time.After(b.now) {
-		b.skipped[stream{}] = reasonAbsent
-		return
+		b.skipped[stream{}], r.Time = reasonAbsent, b.now
+		if r.Type != Unhealthy && r.Type != Healthy {
+			return
+		}
 	}
 	b.journal.add(s, r)
 	b.journal.faults.note(s, r)

@@ -8,7 +8,8 @@ const (
 	budgetWindow    = 10 * time.Second
 	budgetTotal     = 300 * time.Millisecond
 	recordCost      = 30 * time.Microsecond
-	diffCostPerByte = 60 * time.Nanosecond
+	diffCost        = 60 * time.Microsecond
+	diffCostPerByte = 45 * time.Nanosecond
 )
 
 // budget shares the recorder's CPU between streams. A stream gets half of what the other streams leave.

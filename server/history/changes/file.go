@@ -119,7 +119,13 @@ func (f folder) bytes(number uint64) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	return io.ReadAll(io.LimitReader(file, maxFileBytes))
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	data := make([]byte, min(info.Size(), maxFileBytes))
+	_, err = io.ReadFull(file, data)
+	return data, err
 }
 
 func cutFrame(data []byte) (header, sealed, rest []byte, err error) {

@@ -19,8 +19,6 @@ const (
 	minCheckPause       = 500 * time.Millisecond
 	checkPausePerObject = 100 * time.Microsecond
 	checkPauseFactor    = 10
-	// joinTime is how long a new node may be unready.
-	joinTime = time.Minute
 )
 
 // faults has the apps and nodes whose last record is Unhealthy.
@@ -97,7 +95,7 @@ func (b *batch) nodeHealth(o *fsm.Object) {
 	node := o.Value.(*corev1.Node)
 	ready := podrules.NodeReadyCondition(node)
 	severity, summary := Severity(""), "ready"
-	switch joined := node.CreationTimestamp.Add(joinTime); {
+	switch joined := node.CreationTimestamp.Add(setupTime); {
 	case ready == nil:
 		return
 	case ready.Status == corev1.ConditionUnknown:

@@ -23,7 +23,8 @@ type progress struct {
 	// The recorder has seen all changes up to Revision, which was the newest revision at Seen.
 	Revision uint64    `json:"revision"`
 	Seen     time.Time `json:"seen"`
-	// Stopped says that the server wrote the file at an orderly stop.
+	// Stopped says that the server wrote the file at an orderly stop. Then Bytes is the size of all segments.
+	Bytes   int   `json:"bytes"`
 	Stopped bool  `json:"stopped,omitempty"`
 	Gaps    []gap `json:"gaps,omitempty"`
 }

@@ -18,6 +18,8 @@ const (
 	idleEvery  = 2 * time.Second
 	// maxDelay is how long after a change the recorder may still date it by the clock.
 	maxDelay = 10 * time.Second
+	// setupTime is how long a new node may be unready, and the servers may complete a node or a fixture, without a record.
+	setupTime = time.Minute
 )
 
 const (

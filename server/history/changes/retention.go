@@ -2,7 +2,6 @@ package changes
 
 import (
 	"cmp"
-	"context"
 	"os"
 	"slices"
 	"strings"
@@ -66,8 +65,8 @@ func (a *archive) remove(s *segment) error {
 	return os.RemoveAll(a.path(s.number))
 }
 
-// tidy drops expired records, and encrypts the files of an older key again. It pauses when a flush is due.
-func (a *archive) tidy(ctx context.Context) (err error) {
+// tidy drops expired records, and encrypts the files of an older key again. After each such file it returns if pause says so.
+func (a *archive) tidy(pause func() bool) (err error) {
 	expiry, key := time.Now().Add(-retention), a.keys.Ring().Primary()
 	overdue := expiry.Add(-expirySlack)
 	a.locked(func() {
@@ -78,7 +77,7 @@ func (a *archive) tidy(ctx context.Context) (err error) {
 		case s.newest.Before(expiry):
 			err = cmp.Or(err, a.remove(s))
 		case s.ring.Primary() != key || s.oldest.Before(overdue):
-			if err = cmp.Or(err, a.rewrite(s, expiry)); ctx.Err() != nil || len(a.filling) > 0 {
+			if err = cmp.Or(err, a.rewrite(s, expiry)); pause() {
 				return err
 			}
 		}

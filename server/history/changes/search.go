@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -44,13 +45,13 @@ func (h *History) search(ctx context.Context, s *search) (Page, error) {
 		}
 	}
 	segments = slices.DeleteFunc(segments, func(file *segment) bool { return !s.mayMatch(file) })
-	slices.SortFunc(segments, func(a, b *segment) int { return b.newest.Compare(a.newest) })
+	slices.SortFunc(segments, func(a, b *segment) int { return cmp.Or(b.newest.Compare(a.newest), cmp.Compare(b.last, a.last)) })
 	for _, file := range segments {
 		if !s.needs(file.newest) || ctx.Err() != nil {
 			break
 		}
 		if s.covers(file.stream) && s.mayReadSome(file) {
-			s.scan(file.stream, h.lines(file, s.since))
+			s.scan(file.stream, h.lines(file, s.oldestNeeded()))
 		}
 	}
 	p := h.journal.position()
@@ -74,9 +75,14 @@ func (h *History) lines(file *segment, since time.Time) []string {
 	return slices.Collect(strings.Lines(string(c.lines)))
 }
 
-func (s *search) needs(newest time.Time) bool {
-	return !newest.Before(s.since) && (s.cut == nil || !newest.Before(s.cut.Time))
+func (s *search) oldestNeeded() time.Time {
+	if s.cut != nil {
+		return s.cut.Time
+	}
+	return s.since
 }
+
+func (s *search) needs(t time.Time) bool { return !t.Before(s.oldestNeeded()) }
 
 // covers reports whether the query concerns a stream. No query concerns the predecessor of a recreated namespace.
 func (s *search) covers(from stream) bool {

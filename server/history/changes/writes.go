@@ -36,9 +36,19 @@ func (b *batch) write(e fsm.Event) {
 	}
 }
 
-// isFixture reports whether the servers made the object, such as a default role. Such objects have no field manager.
+// isFixture reports whether the servers made the object, such as a default role. Most such objects have no field manager,
+// but a user's empty object has no manager either.
 func isFixture(o *fsm.Object) bool {
-	return len(o.Value.GetManagedFields()) == 0 && apps.ID(o.Key) == "" && o.Resource != nodes && !strings.HasPrefix(o.Resource, "persistentvolume")
+	switch managers := o.Value.GetManagedFields(); {
+	case len(managers) > 0:
+		return o.Resource == kinds.Definitions && len(managers) == 1 && managers[0].Manager == "holt"
+	case o.Resource == "serviceaccounts":
+		return o.Name == "default"
+	case apps.ID(o.Key) != "" || o.Resource == nodes || strings.HasPrefix(o.Resource, "persistentvolume"):
+		return false
+	}
+	return o.Namespace == "" || strings.HasPrefix(o.Namespace, "kube-") || o.Resource == "services" || o.Name == "kube-root-ca.crt" ||
+		len(o.Value.GetOwnerReferences()) > 0
 }
 
 func beginsDeletion(e fsm.Event) bool {
@@ -78,7 +88,7 @@ func sameContent(a, b fsm.Value) bool {
 func (b *batch) edit(e fsm.Event) {
 	const compression = 10 // of the schemas in a definition
 	o := e.Object
-	cost := recordCost + diffCostPerByte*time.Duration(len(e.Prev.Raw)+len(o.Raw))
+	cost := diffCost + diffCostPerByte*time.Duration(len(e.Prev.Raw)+len(o.Raw))
 	if kinds.Compressed(o.Value) {
 		cost *= compression
 	}
@@ -99,6 +109,10 @@ func (b *batch) edit(e fsm.Event) {
 	by := writer(e.Prev.Value.GetManagedFields(), o.Value.GetManagedFields(), r.Type)
 	if r.Author = by.Manager; by.Time != nil {
 		r.Time = by.Time.Time
+	}
+	if isNew := b.now.Sub(o.Value.GetCreationTimestamp().Time) < setupTime; isNew &&
+		(isFixture(o) && o.Namespace == metav1.NamespaceSystem || o.Resource == nodes && r.Author == "kube-controller-manager") {
+		return
 	}
 	b.identify(&r, o)
 	b.add(b.streamOf(o, writes), &r)
