@@ -47,7 +47,7 @@ func (l *logins) newCode() string {
 	return c.text
 }
 
-func (l *logins) redeem(_ *http.Request, asked gate.Redemption) (gate.Grant, error) {
+func (l *logins) redeem(_ context.Context, asked gate.Redemption) (gate.Grant, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at := slices.IndexFunc(l.codes, func(c code) bool { return equal(c.text, asked.Code) })
@@ -75,7 +75,7 @@ func (l *logins) find(token string) (login, bool) {
 	return login{}, false
 }
 
-func (l *logins) logout(_ *http.Request, token string) error {
+func (l *logins) logout(_ context.Context, token string) error {
 	if found, ok := l.find(token); ok {
 		found.end()
 	}

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,8 +13,8 @@ import (
 type Gate struct {
 	Options func() Options
 	// Redeem exchanges a one-time code for a token. Logout ends a token. Their errors go through Fail.
-	Redeem func(*http.Request, Redemption) (Grant, error)
-	Logout func(r *http.Request, token string) error
+	Redeem func(context.Context, Redemption) (Grant, error)
+	Logout func(ctx context.Context, token string) error
 	// OIDC serves PathOIDC and PathCallback. It may be nil.
 	OIDC http.Handler
 	// API must check the token, which is no longer in the request.

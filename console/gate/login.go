@@ -17,6 +17,9 @@ const (
 	PathCallback = "/login/callback"
 )
 
+// PathLink is the path of the API at which holt console --link gets an Invitation. No browser reaches it.
+const PathLink = "/holt/v1/console/link"
+
 // CodeLifetime is how long a link works.
 const CodeLifetime = 2 * time.Minute
 
@@ -41,6 +44,14 @@ type Grant struct {
 	Expires time.Time `json:"expires,omitzero"`
 }
 
+// Invitation is a one-time link to the servers' port.
+type Invitation struct {
+	URL string `json:"url"`
+	// Fingerprint is the SHA-256 of the port's certificate. Warning, unless empty, says why browsers do not trust it.
+	Fingerprint string `json:"fingerprint"`
+	Warning     string `json:"warning,omitempty"`
+}
+
 // Link returns the link with a code. Browsers send a fragment to no server.
 func Link(origin, code string) string { return origin + "/#code=" + code }
 
@@ -52,7 +63,7 @@ func (g *Gate) serveLogin(w http.ResponseWriter, r *http.Request) {
 	case "POST " + PathRedeem:
 		err = g.redeem(w, r)
 	case "POST " + PathLogout:
-		if err = g.Logout(r, bearer.Token(r.Header)); err == nil {
+		if err = g.Logout(r.Context(), bearer.Token(r.Header)); err == nil {
 			w.WriteHeader(http.StatusNoContent)
 		}
 	case "GET " + PathOIDC, "GET " + PathCallback:
@@ -76,7 +87,8 @@ func (g *Gate) redeem(w http.ResponseWriter, r *http.Request) error {
 	if json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRedemption)).Decode(&asked) != nil || asked.Code == "" {
 		return Errorf(http.StatusBadRequest, "the body must be a JSON object with the link's code")
 	}
-	grant, err := g.Redeem(r, asked)
+	_ = control.SetReadDeadline(time.Time{})
+	grant, err := g.Redeem(r.Context(), asked)
 	if err == nil {
 		Answer(w, http.StatusOK, grant)
 	}

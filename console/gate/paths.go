@@ -12,18 +12,18 @@ import (
 func checkPath(u *url.URL) error {
 	p := strings.TrimSuffix(u.Path, "/")
 	switch {
-	case p != path.Clean(p), strings.Contains(p, "%"), strings.Contains(strings.ToLower(u.RawPath), "%2f"):
+	case p != path.Clean("/"+p), strings.Contains(p, "%"), strings.Contains(strings.ToLower(u.RawPath), "%2f"):
 		return Errorf(http.StatusBadRequest, "a path must have no empty part, no part of dots, and no escaped slash or percent sign")
 	case strings.HasPrefix(p, "/holt") && !isForPage(p):
 		return Errorf(http.StatusForbidden, "the console does not serve this path: use the holt command")
-	case isProxy(strings.Split(strings.ToLower(p), "/")[1:]):
+	case isProxy(strings.Split(strings.TrimPrefix(p, "/"), "/")):
 		return Errorf(http.StatusForbidden, "the console refuses proxy subresources, because pods write their answers: use kubectl port-forward")
 	}
 	return nil
 }
 
 func isForPage(p string) bool {
-	return strings.HasPrefix(p, "/holt/v1/console/") || strings.HasPrefix(p, "/holt/v1/history/") ||
+	return strings.HasPrefix(p, "/holt/v1/console/") && p != PathLink || strings.HasPrefix(p, "/holt/v1/history/") ||
 		p == "/holt/v1/plan" || p == "/holt/v1/diagnosis" || p == "/holt/v1/overview"
 }
 
@@ -45,5 +45,5 @@ func isProxy(parts []string) bool {
 		return true
 	}
 	skip(2) // resource and name
-	return slices.Contains(parts, "proxy")
+	return slices.ContainsFunc(parts, func(part string) bool { return strings.EqualFold(part, "proxy") })
 }
