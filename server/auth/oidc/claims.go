@@ -32,6 +32,13 @@ func unverifiedClaims(token string) claims {
 	return c
 }
 
+// Expiry returns when a verified ID token expires.
+func Expiry(token string) time.Time {
+	const latest = 1 << 36 // in the year 4147; JSON has no years beyond 9999
+	seconds, _ := unverifiedClaims(token)["exp"].(float64)
+	return time.Unix(int64(min(seconds, latest)), 0)
+}
+
 func (c claims) issuer() string {
 	url, _ := c["iss"].(string)
 	if url == "accounts.google.com" { // Google may omit the scheme

@@ -21,23 +21,33 @@ const maxKeys = 100
 // keySource tells where an issuer's keys are. Without authorityPEM the machine's CAs count.
 type keySource struct{ url, discoveryURL, authorityPEM string }
 
-// fetch follows the discovery document to the public signing keys.
-func (s keySource) fetch(ctx context.Context, timeout time.Duration) ([]jose.JSONWebKey, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+// discovery is an issuer's discovery document.
+type discovery struct {
+	Issuer        string `json:"issuer"`
+	Keys          string `json:"jwks_uri"`
+	Authorization string `json:"authorization_endpoint"`
+	Token         string `json:"token_endpoint"`
+	Scopes        any    `json:"scopes_supported"` // a wrong type must not cost the keys
+}
+
+func (s keySource) transport(timeout time.Duration) *http.Transport {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: timeout, MaxResponseHeaderBytes: maxDocument}
-	defer transport.CloseIdleConnections()
 	if s.authorityPEM != "" {
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(s.authorityPEM))
 	}
+	return transport
+}
+
+// fetch reads the discovery document into discovery, and follows it to the public signing keys.
+func (s keySource) fetch(ctx context.Context, timeout time.Duration, discovery *discovery) ([]jose.JSONWebKey, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	transport := s.transport(timeout)
+	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: onlyHTTPS{transport}}
-	var discovery struct {
-		Issuer string `json:"issuer"`
-		Keys   string `json:"jwks_uri"`
-	}
 	url := cmp.Or(s.discoveryURL, strings.TrimSuffix(s.url, "/")+"/.well-known/openid-configuration")
-	if err := getJSON(ctx, client, url, &discovery); err != nil {
+	if err := getJSON(ctx, client, url, discovery); err != nil {
 		return nil, err
 	}
 	if discovery.Issuer != s.url {

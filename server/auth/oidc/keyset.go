@@ -27,12 +27,13 @@ type keySet struct {
 	waiting atomic.Int32
 }
 
-// fetchResult is immutable. After an error it has the keys of the last success.
+// fetchResult is immutable. After an error it has the keys and the discovery document of the last success.
 type fetchResult struct {
-	keys     []jose.JSONWebKey
-	err      error
-	started  time.Time
-	replaced chan struct{}
+	keys      []jose.JSONWebKey
+	discovery discovery
+	err       error
+	started   time.Time
+	replaced  chan struct{}
 }
 
 func newKeySet(source keySource) *keySet {
@@ -89,7 +90,7 @@ func (k *keySet) refetch(ctx context.Context, latest *fetchResult) error {
 func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
 	for {
 		old, next := k.latest.Load(), &fetchResult{started: time.Now(), replaced: make(chan struct{})}
-		next.keys, next.err = k.source.fetch(ctx, t.fetch)
+		next.keys, next.err = k.source.fetch(ctx, t.fetch, &next.discovery)
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -100,7 +101,7 @@ func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
 		}
 		again := t.refresh
 		if next.err != nil {
-			next.keys, again = old.keys, 10*t.pause
+			next.keys, next.discovery, again = old.keys, old.discovery, 10*t.pause
 		}
 		k.latest.Store(next)
 		close(old.replaced)

@@ -99,13 +99,17 @@ func (o Options) fromFlags() (*apiserver.AuthenticationConfiguration, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--oidc-ca-file: %w", err)
 		}
-		// PEM is ASCII, so this removes a byte order mark and decodes UTF-16.
-		if pem = slices.DeleteFunc(pem, func(b byte) bool { return b == 0 || b > 127 }); len(pem) == 0 {
+		if pem = onlyASCII(pem); len(pem) == 0 {
 			return nil, fmt.Errorf("--oidc-ca-file: %s is empty", o.CAFile)
 		}
 		jwt.Issuer.CertificateAuthority = string(pem)
 	}
 	return &apiserver.AuthenticationConfiguration{JWT: []apiserver.JWTAuthenticator{jwt}}, nil
+}
+
+// onlyASCII removes a byte order mark from an ASCII text, and decodes UTF-16.
+func onlyASCII(text []byte) []byte {
+	return slices.DeleteFunc(text, func(b byte) bool { return b == 0 || b > 127 })
 }
 
 func fromFile(path string) (*apiserver.AuthenticationConfiguration, error) {

@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,11 +24,16 @@ type Issuer struct {
 	Key atomic.Pointer[jose.JSONWebKey]
 	// Fault answers in the issuer's place while it is set.
 	Fault atomic.Pointer[http.HandlerFunc]
+	// Claims, unless nil, take precedence in the ID tokens of the code flow.
+	Claims atomic.Pointer[map[string]any]
+
+	t     testing.TB
+	codes sync.Map // the query of each authorization request, by its code
 }
 
 // Start starts an issuer.
 func Start(t testing.TB) *Issuer {
-	i := &Issuer{}
+	i := &Issuer{t: t}
 	i.Rotate(t)
 	s := httptest.NewTLSServer(http.HandlerFunc(i.serve))
 	t.Cleanup(s.Close)
@@ -40,7 +46,13 @@ func (i *Issuer) serve(w http.ResponseWriter, r *http.Request) {
 	case fault != nil:
 		(*fault)(w, r)
 	case r.URL.Path == "/.well-known/openid-configuration":
-		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": "https://" + r.Host, "jwks_uri": "https://" + r.Host + "/keys"})
+		_ = json.NewEncoder(w).Encode(map[string]any{"issuer": "https://" + r.Host, "jwks_uri": "https://" + r.Host + "/keys",
+			"authorization_endpoint": "https://" + r.Host + "/authorize", "token_endpoint": "https://" + r.Host + "/token",
+			"scopes_supported": []string{"openid", "email"}})
+	case r.URL.Path == "/authorize":
+		i.authorize(w, r)
+	case r.URL.Path == "/token":
+		i.exchange(w, r)
 	case r.URL.Path == "/keys":
 		_ = json.NewEncoder(w).Encode(map[string][]any{"keys": {map[string]string{"kty": "unknown"}, i.Key.Load().Public()}})
 	default:
