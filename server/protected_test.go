@@ -42,7 +42,7 @@ const (
 // The cluster makes the first names itself, and the tests make the others.
 var (
 	ownKeys   = []string{"holt-cluster", "holt-front-proxy", "holt-service-account-keys", "holt-keyring"}
-	addedKeys = []string{"holt-token-0a", "holt-revoked-0a", "holt-acme-account-0a"}
+	addedKeys = []string{"holt-token-0a", "holt-revoked-0a", "holt-acme-account-0a", "holt-login-0a"}
 )
 
 func showsPlanted(text string) bool {

@@ -25,6 +25,9 @@ type Requests struct {
 // Authenticate returns the user, the anonymous one for a request that carries neither, or an error for a bad token or a
 // revoked certificate.
 func (a Requests) Authenticate(r *http.Request) (User, error) {
+	if checked, ok := r.Context().Value(consoleKey{}).(consoleResult); ok {
+		return checked.user, checked.err
+	}
 	user, err := a.Certificates.Authenticate(r)
 	user.Trusted = user.Privileged()
 	if a.View != nil && user.Name != Anonymous {

@@ -15,6 +15,12 @@ const Namespace = metav1.NamespaceSystem
 // Refusal is the reason that other callers get.
 const Refusal = "no role reaches the cluster's own keys and revocations: use a server's admin.kubeconfig, without --as"
 
+// LoginPrefix begins the names of the Secrets of the console's logins.
+const LoginPrefix = "holt-login-"
+
+// ConsoleOpen is the ConfigMap whose existence opens the console's port on all servers.
+var ConsoleOpen = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "holt-console-open"}
+
 var (
 	secretNames = []string{
 		"holt-cluster",              // the CA's key and the gossip key
@@ -26,6 +32,7 @@ var (
 		"holt-token-",        // join tokens
 		"holt-revoked-",      // revoked certificates
 		"holt-acme-account-", // the keys of ACME accounts, which can revoke the certificates of all sites
+		LoginPrefix,
 	}
 )
 
@@ -40,7 +47,7 @@ func Hidden(k fsm.Key) bool {
 
 // Locked reports whether only administrators and servers may create, change or delete the object.
 func Locked(k fsm.Key) bool {
-	return Hidden(k) || k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
+	return Hidden(k) || k == ConsoleOpen || k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
 }
 
 // MayHide reports whether a collection can hold hidden objects. The empty namespace means all namespaces.

@@ -1,0 +1,27 @@
+package auth
+
+import (
+	"context"
+
+	"github.com/holt-project/holt/server/protected"
+)
+
+type consoleKey struct{}
+
+type consoleResult struct {
+	user User
+	err  error
+}
+
+// FromConsole marks a request that the console's port has authenticated, or refused with err. Its user is never Trusted.
+func FromConsole(ctx context.Context, user User, err error) context.Context {
+	user.Console, user.Trusted = true, false
+	return context.WithValue(ctx, consoleKey{}, consoleResult{user, err})
+}
+
+// leaderMustProtect reports whether only the leader can keep a write away from protected objects, because the request has no
+// name. A leader up to v0.2.0 does not, and would answer a deletecollection with the cluster's keys.
+func leaderMustProtect(a Attributes) bool {
+	return a.Group == "" && a.Namespace == protected.Namespace && (a.Resource == "secrets" || a.Resource == "configmaps") &&
+		(a.Verb == "deletecollection" || a.Verb == "create" && a.Name == "")
+}

@@ -1,0 +1,132 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"golang.org/x/oauth2"
+
+	"github.com/holt-project/holt/console/gate"
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/auth"
+)
+
+const (
+	lifetime = 12 * time.Hour
+	// tokenPrefix tells a login from a pasted token.
+	tokenPrefix = "holt-login."
+)
+
+var (
+	errLoggedOut = gate.Errorf(http.StatusUnauthorized, "the login has ended, or the token is wrong: log in again")
+	errUsed      = gate.Errorf(http.StatusUnauthorized, "the link is used or expired: get a new link with holt console --link")
+)
+
+// Logins makes, checks and ends logins.
+type Logins struct {
+	Store     *fsm.Store
+	Linearize func(context.Context) error
+	Writer    Writer
+	// Tokens checks the bearer tokens that the API accepts.
+	Tokens auth.Tokens
+}
+
+// CatchUp waits until this server has every committed write. Its error is for a user who wants to log in.
+func (l *Logins) CatchUp(ctx context.Context) error {
+	if err := l.Linearize(ctx); err != nil {
+		return fmt.Errorf("a new login needs a leader, but holt console without --link does not: %w", err)
+	}
+	return nil
+}
+
+// NewCode returns a one-time code. With a challenge, the code needs that challenge's verifier.
+func (l *Logins) NewCode(ctx context.Context, c Credential, challenge string) (code string, err error) {
+	for range maxOfUser {
+		if code, err = l.tryNewCode(ctx, record{c, c.expiry(gate.CodeLifetime), challenge}); !lostRace(err) {
+			return code, err
+		}
+	}
+	return "", gate.Errorf(http.StatusTooManyRequests, "too many logins of this user begin at once: try again")
+}
+
+func (l *Logins) tryNewCode(ctx context.Context, r record) (string, error) {
+	if err := l.CatchUp(ctx); err != nil {
+		return "", err
+	}
+	v, c := l.Store.View(), r.Credential
+	if auth.Revoked(v, c.Name) {
+		return "", gate.Errorf(http.StatusForbidden, "the user %q is revoked; an administrator can undo that with: kubectl delete secret -n kube-system %s",
+			c.Name, auth.RevocationKey(c.Name).Name)
+	}
+	key, err := KeyOf(v)
+	if err != nil {
+		return "", err
+	}
+	slot, err := chooseSlot(v, key, auth.User{Name: c.Name, Groups: c.Groups})
+	if err != nil {
+		return "", err
+	}
+	return l.write(ctx, key, asCode, slot, r)
+}
+
+// Redeem exchanges a code for a token. Of concurrent calls on any servers, one succeeds.
+func (l *Logins) Redeem(ctx context.Context, asked gate.Redemption) (gate.Grant, error) {
+	key, err := KeyOf(l.Store.View()) // first, so that a code of an old key buys no token of the next key
+	if err != nil {
+		return gate.Grant{}, err
+	}
+	t, r, err := l.read(ctx, asCode, asked.Code)
+	switch {
+	case errors.Is(err, errEnded):
+		return gate.Grant{}, errUsed
+	case err != nil:
+		return gate.Grant{}, err
+	case r.Challenge != "" && r.Challenge != oauth2.S256ChallengeFromVerifier(asked.Verifier):
+		return gate.Grant{}, gate.Errorf(http.StatusUnauthorized, "this login began in another tab: log in again")
+	}
+	r.Expires = r.Credential.expiry(lifetime)
+	token, err := l.write(ctx, key, asToken, t, r)
+	if lostRace(err) {
+		err = errUsed
+	}
+	return gate.Grant{Token: tokenPrefix + token, Expires: r.Expires}, err
+}
+
+// User returns the user of a login's token, or of a pasted token. Only an error with the status 401 says that the token is bad.
+func (l *Logins) User(ctx context.Context, token string) (auth.User, error) {
+	text, isLogin := strings.CutPrefix(token, tokenPrefix)
+	if !isLogin {
+		user, err := l.Tokens.User(ctx, token)
+		if err != nil {
+			return auth.User{}, errLoggedOut
+		}
+		return user, nil
+	}
+	_, r, err := l.read(ctx, asToken, text)
+	if errors.Is(err, errEnded) {
+		err = errLoggedOut
+	}
+	if err != nil {
+		return auth.User{}, err
+	}
+	return r.Credential.user(ctx, l.Tokens)
+}
+
+// Logout ends a login. An ended login is not an error, and a pasted token stays valid.
+func (l *Logins) Logout(ctx context.Context, token string) error {
+	t, _, err := l.read(ctx, asToken, strings.TrimPrefix(token, tokenPrefix))
+	if errors.Is(err, errEnded) {
+		return nil
+	}
+	if err == nil {
+		err = l.remove(ctx, t.key(), t.Revision)
+	}
+	if err != nil {
+		return err
+	}
+	return l.Linearize(ctx) // this server then refuses the token at once
+}

@@ -1,0 +1,153 @@
+package login
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holt-project/holt/console/gate"
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/protected"
+)
+
+const (
+	// maxOfUser bounds the logins and links of one user. maxOfAll bounds those of all users except administrators.
+	maxOfUser, maxOfAll = 16, 2048
+
+	secretType = "holt.dev/login"
+	// The annotations are for administrators and for Collect. They grant nothing.
+	annotationUser, annotationExpires = "holt.dev/user", "holt.dev/expires"
+	fieldRecord                       = "record"
+)
+
+var secrets = corev1.SchemeGroupVersion.WithResource("secrets")
+
+// Writer writes Secrets with a server's rights.
+type Writer interface {
+	Create(context.Context, schema.GroupVersionResource, client.Object) error
+	Update(ctx context.Context, r schema.GroupVersionResource, obj client.Object, subresource string) error
+	Delete(ctx context.Context, r schema.GroupVersionResource, namespace, name string, opts metav1.DeleteOptions) error
+}
+
+// The kinds of tickets have different keys, so a code is no token.
+const asCode, asToken = "code", "token"
+
+// ticket is the content of a code or a token. Its keys are short, because it is part of a link.
+type ticket struct {
+	Slot     string `json:"s"`
+	Revision uint64 `json:"r"` // 0 for a free slot
+	Random   string `json:"k"`
+}
+
+func (t ticket) key() fsm.Key {
+	return fsm.Key{Resource: secrets.Resource, Namespace: protected.Namespace, Name: protected.LoginPrefix + t.Slot}
+}
+
+// record is the encrypted content of a Secret.
+type record struct {
+	Credential Credential `json:"credential"`
+	Expires    time.Time  `json:"expires"`
+	// Challenge binds a code to a tab.
+	Challenge string `json:"challenge,omitempty"`
+}
+
+var errEnded = errors.New("the ticket is not valid")
+
+// read returns a valid ticket's record, or errEnded. Another error means that this server cannot tell now.
+func (l *Logins) read(ctx context.Context, kind, text string) (t ticket, r record, err error) {
+	key, err := KeyOf(l.Store.View())
+	if err != nil {
+		return t, r, err
+	}
+	if !key.For(kind).open(text, &t) {
+		return t, r, errEnded
+	}
+	if t.Revision > l.Store.View().Revision() {
+		if err := l.Linearize(ctx); err != nil {
+			return t, r, fmt.Errorf("this server cannot check the login now: %w", err)
+		}
+	}
+	v := l.Store.View()
+	o, ok := v.Get(t.key())
+	if !ok || o.Revision != t.Revision || !key.For(t.Random).open(string(data(o)[fieldRecord]), &r) ||
+		!time.Now().Before(r.Expires) || auth.Revoked(v, r.Credential.Name) {
+		return t, r, errEnded
+	}
+	return t, r, nil
+}
+
+// write stores the record if the slot is still at the ticket's revision, and returns the next ticket.
+func (l *Logins) write(ctx context.Context, key Key, kind string, t ticket, r record) (text string, err error) {
+	t.Random = rand.Text()
+	s := &corev1.Secret{Type: secretType, Data: map[string][]byte{fieldRecord: []byte(key.For(t.Random).seal(r))},
+		ObjectMeta: metav1.ObjectMeta{Namespace: protected.Namespace, Name: t.key().Name,
+			Annotations: map[string]string{annotationUser: r.Credential.Name, annotationExpires: r.Expires.Format(time.RFC3339)}}}
+	if t.Revision == 0 {
+		err = l.Writer.Create(ctx, secrets, s)
+	} else {
+		s.ResourceVersion = strconv.FormatUint(t.Revision, 10)
+		err = l.Writer.Update(ctx, secrets, s, "")
+	}
+	if err != nil {
+		return "", err
+	}
+	t.Revision, err = strconv.ParseUint(s.ResourceVersion, 10, 64)
+	return key.For(kind).seal(t), err
+}
+
+// remove deletes a Secret, unless it has changed.
+func (l *Logins) remove(ctx context.Context, k fsm.Key, revision uint64) error {
+	err := l.Writer.Delete(ctx, secrets, k.Namespace, k.Name, *metav1.NewRVDeletionPrecondition(strconv.FormatUint(revision, 10)))
+	if lostRace(err) {
+		return nil
+	}
+	return err
+}
+
+func lostRace(err error) bool {
+	return apierrors.IsConflict(err) || apierrors.IsNotFound(err) || apierrors.IsAlreadyExists(err)
+}
+
+// chooseSlot returns a free slot of the user, or else its oldest slot. The names depend on the key, so nobody can occupy
+// them in advance.
+func chooseSlot(v fsm.View, key Key, user auth.User) (oldest ticket, err error) {
+	hasRoom := user.Privileged() || len(stored(v)) < maxOfAll
+	for i := range maxOfUser {
+		t := ticket{Slot: fmt.Sprintf("%.8x-%x", key.For("slots").For(user.Name), i)}
+		switch o, taken := v.Get(t.key()); {
+		case !taken && hasRoom:
+			return t, nil
+		case taken && (oldest.Revision == 0 || o.Revision < oldest.Revision):
+			oldest = ticket{Slot: t.Slot, Revision: o.Revision}
+		}
+	}
+	if oldest.Revision == 0 {
+		err = gate.Errorf(http.StatusTooManyRequests, "the cluster has %d logins: try again later, or run holt console without --link", maxOfAll)
+	}
+	return oldest, err
+}
+
+func stored(v fsm.View) (all []*fsm.Object) {
+	first := ticket{}.key()
+	for o := range v.ListFrom(first.Resource, first.Namespace, first) {
+		if !strings.HasPrefix(o.Name, first.Name) {
+			break
+		}
+		if o.Value.(*corev1.Secret).Type == secretType {
+			all = append(all, o)
+		}
+	}
+	return all
+}
