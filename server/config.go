@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/server/console/port"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 	"github.com/holt-project/holt/server/membership"
 )
@@ -79,6 +80,8 @@ type Config struct {
 
 	// Authentication configures OIDC issuers and anonymous requests. The servers should agree on it.
 	Authentication oidc.Options
+	// Console configures the console's port. The servers should agree on it.
+	Console port.Options
 
 	// AuditLog is the file that records requests; an empty path turns the audit log off. AuditPolicyFile selects the
 	// requests and their level. Without a policy all requests are recorded, without their bodies.

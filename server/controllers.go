@@ -119,7 +119,7 @@ func serviceControllers(c *Config, site sites.Sites) []controllers.Controller {
 		servicecidr.New(c.serviceCIDRs()),
 		servicecidr.NewAddresses(),
 		loadbalancer.New(loadbalancer.Config{Off: c.NoLoadBalancers, Ranges: c.LoadBalancerRanges, VirtualIP: c.VirtualIP,
-			Reserved: reservedPorts(c), Sites: site.PortClaims()}),
+			Reserved: reservedPorts(c), ConsolePort: c.Console.Port, Sites: site.PortClaims()}),
 	}
 }
 

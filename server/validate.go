@@ -46,7 +46,7 @@ func (c *Config) validate() error {
 		c.SnapshotDir = c.path("snapshots")
 	}
 	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(),
-		c.validateLoadBalancers())
+		c.validateLoadBalancers(), c.Console.Validate())
 	c.Join = slices.Clone(c.Join)
 	for i, s := range c.Join {
 		url, err := join.URL(s)

@@ -29,6 +29,7 @@ import (
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/protected"
 	"github.com/holt-project/holt/server/sites/gatewayapi"
 	"github.com/holt-project/holt/server/volumesnapshotapi"
 	"github.com/holt-project/holt/server/writepath"
@@ -48,6 +49,8 @@ type Config struct {
 	Keys  *encryption.Holder
 	// SecretsFile is the source of a new cluster's Secrets, for errors.
 	SecretsFile string
+	// Console opens the console's port in a new cluster.
+	Console bool
 	// Sites adds the IngressClass and the definitions of the Gateway API to a new cluster.
 	Sites        bool
 	ServiceCIDRs dualstack.Prefixes
@@ -170,6 +173,9 @@ func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 		objs = append(objs, external.Record{}.ConfigMap()) // before any Ingress, whose hosts would be kept
 		if b.cfg.Sites {                                   // before any Ingress, which would look like another controller's
 			objs = append(objs, ingress.NewClass(true))
+		}
+		if open := protected.ConsoleOpen; b.cfg.Console {
+			objs = append(objs, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: open.Namespace, Name: open.Name}})
 		}
 		for _, t := range f.Tokens {
 			objs = append(objs, membership.TokenSecret(t, time.Time{}))

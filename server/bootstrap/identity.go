@@ -6,6 +6,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/protected"
 )
 
 // ClusterIdentity selects the objects that a restore keeps. Without them nodes could neither find nor trust the
@@ -18,6 +19,7 @@ var ClusterIdentity = []fsm.Selection{
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-token-", Prefix: true},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: auth.RevokedPrefix, Prefix: true},
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: "holt-removed-", Prefix: true},
+	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.ConsoleOpen.Name}, // a restore opens no port
 	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},
 	{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService},
 }

@@ -18,6 +18,8 @@ const (
 
 // Ports for clients and pods.
 const (
+	// Console is the default TCP port on which servers serve the console.
+	Console = 6444
 	// DNS is the port of cluster DNS and of upstream resolvers.
 	DNS = 53
 	// HTTP and HTTPS are the ports on which nodes serve Ingresses, and on which a CA validates ACME challenges.

@@ -27,6 +27,7 @@ type Config struct {
 	Ranges          []loadbalancer.Range
 	NoLoadBalancers bool
 	Reserved        portclaim.Reserved
+	ConsolePort     uint16
 }
 
 // controller remembers what its last plan has read, so that other changes cause no plan.
@@ -78,7 +79,7 @@ func nodeChanged(v fsm.View, o *fsm.Object) bool {
 func (c *controller) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) {
 	look := newLookup(v)
 	look.before, look.checked = c.checked, map[*corev1.Secret]error{}
-	look.read[portclaim.RangesKey], look.read[sitefeed.SettingsKey] = true, true
+	look.read[portclaim.RangesKey], look.read[portclaim.ConsoleKey], look.read[sitefeed.SettingsKey] = true, true, true
 	c.read, c.checked, c.shared = look.read, look.checked, false
 
 	objects := c.Reader.objects(v)

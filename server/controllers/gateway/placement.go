@@ -27,7 +27,8 @@ type placer struct {
 }
 
 func newPlacer(c Config, look *lookup) *placer {
-	return &placer{look, !c.NoLoadBalancers && portclaim.HasRanges(look.view, c.Ranges), c.Reserved, map[string][]netip.Addr{}}
+	return &placer{look, !c.NoLoadBalancers && portclaim.HasRanges(look.view, c.Ranges),
+		c.Reserved.WithConsole(look.view, c.ConsolePort), map[string][]netip.Addr{}}
 }
 
 // rangeOf returns the name of the range that the Gateway asks for, or "".

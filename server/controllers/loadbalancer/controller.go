@@ -34,9 +34,10 @@ type Config struct {
 	// Ranges are those of the flags.
 	Ranges []lb.Range
 	// VirtualIP is the address of the API, if it has one.
-	VirtualIP netip.Addr
-	Reserved  portclaim.Reserved
-	Sites     []portclaim.Sites
+	VirtualIP   netip.Addr
+	Reserved    portclaim.Reserved
+	ConsolePort uint16
+	Sites       []portclaim.Sites
 }
 
 // New returns the controller.
@@ -45,8 +46,10 @@ func New(c Config) controllers.Controller {
 		services: func(_ fsm.View, o *fsm.Object) []fsm.Key {
 			return allIf(o.Value.(*corev1.Service).Spec.Type == corev1.ServiceTypeLoadBalancer)
 		},
-		"configmaps": func(_ fsm.View, o *fsm.Object) []fsm.Key { return allIf(o.Key == portclaim.RangesKey) },
-		"nodes":      ifAnyWithoutOwnAddress,
+		"configmaps": func(_ fsm.View, o *fsm.Object) []fsm.Key {
+			return allIf(o.Key == portclaim.RangesKey || o.Key == portclaim.ConsoleKey)
+		},
+		"nodes": ifAnyWithoutOwnAddress,
 		endpointSlices: func(v fsm.View, o *fsm.Object) []fsm.Key {
 			s, ok := v.Get(fsm.Key{Resource: services, Namespace: o.Namespace, Name: o.Value.GetLabels()[discoveryv1.LabelServiceName]})
 			return allIf(ok && kinds.HealthChecked(&s.Value.(*corev1.Service).Spec) && len(lb.HeldPorts(s.Value.(*corev1.Service))) > 0)
@@ -96,7 +99,7 @@ func refusal(reason, format string, args ...any) decision {
 func (c Config) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) {
 	all := byRevision(v)
 	addresses := newAddressPool(v, portclaim.Ranges(v, c.Ranges), c.VirtualIP, all)
-	ports := portPool{view: v, reserved: c.Reserved, sites: c.Sites, given: map[lb.Port]portclaim.Claim{}}
+	ports := portPool{view: v, reserved: c.Reserved.WithConsole(v, c.ConsolePort), sites: c.Sites, given: map[lb.Port]portclaim.Claim{}}
 	slices.SortStableFunc(all, func(a, b *corev1.Service) int { return claimedSince(a, now).Compare(claimedSince(b, now)) })
 	for _, svc := range all {
 		condition := meta.FindStatusCondition(svc.Status.Conditions, lb.Condition)

@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/protected"
 )
 
 // Claim is an object that wants a port.
@@ -35,6 +36,17 @@ type Reserved []int32
 // Has reports whether the port is in the list or in the range of node ports.
 func (r Reserved) Has(port int32) bool {
 	return slices.Contains(r, port) || admission.DefaultNodePorts.First <= port && port <= admission.DefaultNodePorts.Last
+}
+
+// ConsoleKey is the key of the ConfigMap that WithConsole reads.
+var ConsoleKey = protected.ConsoleOpen
+
+// WithConsole adds the console's port while it is open. So an upgrade takes that port from no Service and no Gateway.
+func (r Reserved) WithConsole(v fsm.View, port uint16) Reserved {
+	if _, open := v.Get(ConsoleKey); open {
+		return append(slices.Clip(r), int32(port))
+	}
+	return r
 }
 
 // Sites finds the claims of one kind of site.

@@ -1,0 +1,103 @@
+package port
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"fmt"
+	"math/big"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/console/login"
+	"github.com/holt-project/holt/server/sites/sitefeed"
+)
+
+// certificates keeps the port's certificate until its sources change.
+type certificates struct {
+	secret fsm.Key // has no name without --console-tls-secret
+
+	mu     sync.Mutex
+	key    login.Key // guarded by mu, like from and cached
+	from   *corev1.Secret
+	cached certificate
+}
+
+type certificate struct {
+	tls.Certificate
+	// whySelfSigned is empty for the certificate of the Secret.
+	whySelfSigned string
+}
+
+// warning says why a browser will not trust the certificate, as far as the server can tell.
+func (c certificate) warning(host string) string {
+	switch {
+	case c.whySelfSigned != "":
+		return c.whySelfSigned
+	case time.Now().After(c.Leaf.NotAfter):
+		return "the certificate of --console-tls-secret has expired"
+	case c.Leaf.VerifyHostname(host) != nil:
+		return fmt.Sprintf("the certificate is not for %s; give the servers its name with --console-host", host)
+	}
+	return ""
+}
+
+func (c *certificates) current(v fsm.View) (certificate, error) {
+	key, err := login.KeyOf(v)
+	if err != nil {
+		return certificate{}, err
+	}
+	secret := sitefeed.Secret(v, c.secret.Namespace, c.secret.Name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if key != c.key || secret != c.from {
+		loaded, err := c.load(key, secret)
+		if err != nil {
+			return certificate{}, err
+		}
+		c.key, c.from, c.cached = key, secret, loaded
+	}
+	return c.cached, nil
+}
+
+func (c *certificates) load(key login.Key, secret *corev1.Secret) (loaded certificate, err error) {
+	switch name := c.secret.Namespace + "/" + c.secret.Name; {
+	case c.secret.Name == "":
+		loaded.whySelfSigned = "the server has no --console-tls-secret"
+	case secret == nil:
+		loaded.whySelfSigned = fmt.Sprintf("the TLS Secret %s does not exist", name)
+	default:
+		if loaded.Certificate, err = tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey]); err == nil {
+			return loaded, nil
+		}
+		loaded.whySelfSigned = fmt.Sprintf("the Secret %s has no matching tls.crt and tls.key", name)
+	}
+	loaded.Certificate, err = selfSigned(key)
+	return loaded, err
+}
+
+// selfSigned makes the same certificate on every server, so a browser's exception survives a move of the virtual IP.
+// The certificate is no CA and names no real host, so trusting it endangers no website.
+func selfSigned(key login.Key) (tls.Certificate, error) {
+	scalar, serial := key.For("certificate key"), key.For("certificate serial")
+	scalar[0] >>= 1 // below the order of the curve
+	private, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar[:])
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	template := &x509.Certificate{SerialNumber: new(big.Int).SetBytes(serial[:16]), Subject: pkix.Name{CommonName: "Holt console"},
+		DNSNames: []string{"holt-console.invalid"}, BasicConstraintsValid: true,
+		NotBefore: time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC), NotAfter: time.Date(2125, 1, 1, 0, 0, 0, 0, time.UTC),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+	der, err := x509.CreateCertificate(nil, template, template, private.Public(), private) // nil signs by RFC 6979
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	leaf, err := x509.ParseCertificate(der)
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: leaf}, err
+}

@@ -1,0 +1,134 @@
+package port
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/auth/oidc"
+	"github.com/holt-project/holt/server/console/login"
+	"github.com/holt-project/holt/server/listener"
+	"github.com/holt-project/holt/server/protected"
+)
+
+// retry is the pause before a busy port is tried again.
+const retry = 5 * time.Second
+
+var (
+	errOff    = errors.New("this server runs with --console-port=0: remove that flag, or run holt console without --link")
+	errClosed = errors.New("the console's port is closed in this cluster; to open it on all servers, run with a server's admin.kubeconfig: " +
+		"holt kubectl -n kube-system create configmap " + protected.ConsoleOpen.Name)
+)
+
+// Config describes the port of one server.
+type Config struct {
+	Options
+	// VirtualIP may be the zero value.
+	Bind, VirtualIP netip.Addr
+	Store           *fsm.Store
+	Logins          *login.Logins
+	Issuers         *oidc.Authenticator
+	Log             *slog.Logger
+}
+
+// Port is the console of one server.
+type Port struct {
+	cfg          Config
+	certificates certificates
+	started      chan struct{} // closed by Run
+
+	mu      sync.Mutex
+	handler http.Handler // nil unless Run runs; guarded by mu, like stop
+	stop    func()       // nil while the port is closed
+}
+
+// New opens nothing yet.
+func New(c Config) *Port {
+	return &Port{cfg: c, certificates: certificates{secret: c.tlsSecret()}, started: make(chan struct{})}
+}
+
+// Run opens and closes the port as the cluster says, until ctx ends. api is the server's API.
+func (p *Port) Run(ctx context.Context, api http.Handler) {
+	p.setHandler(newGate(p.cfg, api))
+	defer p.setHandler(nil)
+	close(p.started)
+	for logged := ""; ctx.Err() == nil; {
+		revision, wait := p.cfg.Store.View().Revision(), time.Hour
+		err := p.reconcile()
+		if err != nil && !errors.Is(err, errClosed) && !errors.Is(err, errOff) {
+			if wait = retry; err.Error() != logged {
+				p.cfg.Log.Warn("the console's port cannot be opened; it is tried again", "error", err)
+			}
+		}
+		logged = fmt.Sprint(err)
+		waiting, cancel := context.WithTimeout(ctx, wait)
+		_ = p.cfg.Store.WaitChange(waiting, revision, protected.ConsoleOpen.Resource) // a timeout begins the next round too
+		cancel()
+	}
+}
+
+func (p *Port) setHandler(h http.Handler) {
+	p.mu.Lock()
+	p.handler = h
+	p.mu.Unlock()
+	_ = p.reconcile() // Run reports a lasting error
+}
+
+// reconcile opens or closes the port. It returns why the port is closed, or nil.
+func (p *Port) reconcile() (err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch _, wanted := p.cfg.Store.View().Get(protected.ConsoleOpen); {
+	case p.cfg.Port == 0:
+		err = errOff
+	case !wanted:
+		err = errClosed
+	case p.handler == nil:
+		err = errors.New("this server is stopping: try again")
+	case p.stop == nil:
+		if p.stop, err = p.listen(); err != nil {
+			err = fmt.Errorf("--console-port %d: %w", p.cfg.Port, err)
+		}
+	}
+	if err != nil && p.stop != nil {
+		p.stop()
+		p.stop = nil
+	}
+	return err
+}
+
+func (p *Port) listen() (stop func(), err error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", "http/1.1"},
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			c, err := p.certificates.current(p.cfg.Store.View())
+			return &c.Certificate, err
+		}}
+	address := netip.AddrPortFrom(p.cfg.Bind, p.cfg.Port).String()
+	l, err := listener.Open(address, config, nil, func(tls.ConnectionState) bool { return false }, p.cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	if p.cfg.VirtualIP.IsValid() {
+		if err := l.AlsoOn(netip.AddrPortFrom(p.cfg.VirtualIP, p.cfg.Port)); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+	}
+	web := listener.NewHTTPServer(p.handler, config.Clone(), p.cfg.Log)
+	web.HTTP.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = web.HTTP.Serve(l.API()) }) // ends with the shutdown
+	p.cfg.Log.Info("the console's port is open", "address", address)
+	return func() {
+		web.Shutdown()
+		_ = l.Close() // the port is free in any case
+		wg.Wait()
+	}, nil
+}

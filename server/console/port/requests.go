@@ -1,0 +1,61 @@
+package port
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/console"
+	"github.com/holt-project/holt/console/gate"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/console/login"
+)
+
+// recheck is how long a stream may outlast its login.
+const recheck = time.Second
+
+// connKey finds the connection of HTTP/1.1 in a request's context.
+type connKey struct{}
+
+func newGate(c Config, api http.Handler) *gate.Gate {
+	flow := c.Issuers.CodeFlow(c.OIDC)
+	if c.OIDC.ID != "" && !flow.Possible() {
+		c.Log.Warn("the console offers no login by OIDC: add --console-oidc-client-id to the audiences of an issuer")
+	}
+	return &gate.Gate{Options: func() gate.Options { return gate.Options{OIDC: flow.Possible()} },
+		Redeem: c.Logins.Redeem, Logout: c.Logins.Logout, OIDC: c.Logins.OIDC(flow), API: requests{c.Logins, api}.serve, Page: console.Page()}
+}
+
+// requests passes the requests of browsers to the API.
+type requests struct {
+	logins *login.Logins
+	api    http.Handler
+}
+
+// serve lets the API refuse a bad token, so that the audit log has the attempt. The API checks no token for /version.
+func (q requests) serve(w http.ResponseWriter, r *http.Request, token string) {
+	user, err := q.logins.User(r.Context(), token)
+	if err != nil && (!apierrors.IsUnauthorized(err) || strings.HasPrefix(r.URL.Path, "/version")) {
+		gate.Fail(w, err)
+		return
+	}
+	ctx, cancel := context.WithCancel(auth.FromConsole(r.Context(), user, err))
+	defer cancel()
+	if conn, ok := ctx.Value(connKey{}).(net.Conn); ok && r.Header.Get("Upgrade") != "" {
+		defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // the relay of a shell ignores its context
+	}
+	go func() {
+		defer cancel()
+		for sleep.For(ctx, recheck) {
+			if _, err := q.logins.User(ctx, token); err != nil {
+				return
+			}
+		}
+	}()
+	q.api.ServeHTTP(w, r.WithContext(ctx))
+}
