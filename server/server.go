@@ -112,6 +112,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
 	follower := newFollower(cfg, m, renewal)
 	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
+	consolePort := newConsolePort(cfg, m, users, own)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -121,7 +122,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	web.HTTP.ConnState = c.agentPool.Track
 
 	boot := bootstrap.New(bootstrap.Config{Kinds: m.kinds, Store: m.store, Raft: m.raft, Keys: m.keys,
-		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, ServiceCIDRs: cfg.serviceCIDRs(),
+		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, Console: cfg.Console.Port != 0, ServiceCIDRs: cfg.serviceCIDRs(),
 		ServiceIP: cfg.serviceAddress(KubernetesAddress), Port: int32(cfg.Port), Log: cfg.Log}, creds.initial)
 	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics)
 	joiner := &membership.Joiner{Name: cfg.Name, Address: cfg.address(), DataDir: cfg.DataDir, Join: cfg.Join,
@@ -144,7 +145,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
 		memory.ForServer().Run,
 	}
-	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run,
+	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, consolePort(handler),
 		competeFor(ctx, virtualIP, m.raft, cfg.GossipPort)}
 	return runServices(ctx, m, web, joiner, atOnce, onceReady, cfg.Log)
 }
@@ -227,7 +228,7 @@ func newClients(m *member, log *slog.Logger) *clients {
 
 func newSites(cfg *Config, reg *kinds.Registry) sites.Sites {
 	return sites.Sites{Off: cfg.NoSites, Gateways: gateway.Config{Kinds: reg, Reader: new(gateway.Reader),
-		Ranges: cfg.LoadBalancerRanges, NoLoadBalancers: cfg.NoLoadBalancers, Reserved: reservedPorts(cfg)}}
+		Ranges: cfg.LoadBalancerRanges, NoLoadBalancers: cfg.NoLoadBalancers, Reserved: reservedPorts(cfg), ConsolePort: cfg.Console.Port}}
 }
 
 // observability holds a server's metrics and audit log.
