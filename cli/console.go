@@ -5,14 +5,18 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/cli/consolerelay"
+	"github.com/holt-project/holt/console/gate"
 	"github.com/holt-project/holt/internal/client"
 )
 
@@ -20,9 +24,9 @@ const consoleTimeout = 30 * time.Second
 
 func newConsole() *cobra.Command {
 	var (
-		kubeconfig string
-		port       uint16
-		noBrowser  bool
+		kubeconfig      string
+		port            uint16
+		noBrowser, link bool
 	)
 	cmd := &cobra.Command{
 		Use:   "console",
@@ -30,7 +34,9 @@ func newConsole() *cobra.Command {
 		Long: `Open the console in a browser.
 
 The command serves the console on 127.0.0.1 with the rights of your kubeconfig, until you stop it.
-It prints a link that works once, within 2 minutes. Press Enter for another link.`,
+It prints a link that works once, within 2 minutes. Press Enter for another link.
+
+With --link it prints such a link to port 6444 of the servers, and exits. Use that for a browser on another machine.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, _, err := connectAll(cmd.Context(), kubeconfig)
@@ -40,6 +46,9 @@ It prints a link that works once, within 2 minutes. Press Enter for another link
 			defer c.Close()
 			ctx, cancel := context.WithTimeout(cmd.Context(), consoleTimeout)
 			defer cancel()
+			if link {
+				return printLink(ctx, cmd, c)
+			}
 			if _, err := c.Fetch(ctx, "/version"); err != nil {
 				return err
 			}
@@ -49,7 +58,27 @@ It prints a link that works once, within 2 minutes. Press Enter for another link
 	kubeconfigFlag(cmd, &kubeconfig)
 	cmd.Flags().Uint16Var(&port, "port", 0, "port on 127.0.0.1 (default: a free port)")
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the link, and open no browser")
+	cmd.Flags().BoolVar(&link, "link", false, "print a one-time link to the console's port on the servers, and exit")
+	cmd.MarkFlagsMutuallyExclusive("link", "port")
 	return cmd
+}
+
+func printLink(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
+	var link gate.Invitation
+	err := c.Do(ctx, client.Request{Method: http.MethodPost, Path: gate.PathLink}, &link)
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) && strings.Contains(err.Error(), gate.PathLink) {
+		return fmt.Errorf("this server's release has no console; run holt upgrade first: %w", err)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), link.URL)
+	cmd.PrintErrln("The link logs you in once, within 2 minutes.")
+	if link.Warning != "" {
+		cmd.PrintErrf("The browser will warn, because %s.\n", link.Warning)
+	}
+	cmd.PrintErrf("Accept a warning only for the certificate with this SHA-256 fingerprint:\n%s\n", link.Fingerprint)
+	return err
 }
 
 // runRelay prints only links on stdout, so that scripts can read them.

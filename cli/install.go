@@ -51,9 +51,9 @@ All other flags of holt server or holt agent are accepted too, and saved in /etc
 			if err != nil {
 				return err
 			}
-			next := "Try: holt get nodes"
+			next := "Try: holt get nodes\nFor a link to the console, run: sudo holt console --link"
 			if services[0].Role == pki.RoleAgent {
-				next = "On a server, try: holt get nodes"
+				next = "On a server, try: holt get nodes\nFor a link to the console, run there: sudo holt console --link"
 			}
 			_, err = fmt.Fprintf(i.Out, "Holt %s runs. %s\n", version, next)
 			return err

@@ -22,7 +22,7 @@ func newRevoke() *cobra.Command {
 		Long: `Refuse all certificates of a node or a user.
 
 Later certificates with the name are refused too, so the next machine or kubeconfig needs another name.
-Its open watches and streams end. Servers of release v0.1.0 ignore a revocation. For a join token, use holt token revoke.`,
+Its watches, streams and console logins end. Servers of release v0.1.0 ignore a revocation. For a join token, use holt token revoke.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, user, _ := strings.Cut(args[0], "/")

@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/audit"
+	"github.com/holt-project/holt/server/console/port"
 )
 
 func newServer() *cobra.Command {
@@ -98,8 +99,20 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	s3Flags(cmd, &c.S3)
 	balancers.add(cmd)
 	addAudit(cmd, &c)
+	addConsole(cmd, &c.Console)
 	addOIDC(cmd, &c.Authentication)
 	return cmd
+}
+
+// addConsole adds the flags of the console's port.
+func addConsole(cmd *cobra.Command, o *port.Options) {
+	f := cmd.Flags()
+	f.Uint16Var(&o.Port, "console-port", ports.Console, "port of the console, if the cluster has opened it; 0 for none")
+	f.StringVar(&o.Host, "console-host", "", "DNS name in the console's links (default: the server's host in the user's kubeconfig)")
+	f.StringVar(&o.TLSSecret, "console-tls-secret", "", "`NAMESPACE/NAME` of the console's TLS Secret (default: a self-signed certificate)")
+	f.StringVar(&o.OIDC.ID, "console-oidc-client-id", "", "the console's client at an OIDC issuer (default: the first issuer's first audience)")
+	f.StringVar(&o.OIDC.SecretFile, "console-oidc-client-secret-file", "", "file with the secret of the console's OIDC client (default: a public client)")
+	f.StringSliceVar(&o.OIDC.Scopes, "console-oidc-scopes", nil, "the console's scopes besides openid (default: email, profile and groups, if supported)")
 }
 
 // addAudit adds the flags of the audit log, which are those of Kubernetes.

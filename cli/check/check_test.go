@@ -17,7 +17,7 @@ import (
 func testMachine(dir string) machine.Machine {
 	return machine.Machine{
 		Server: machine.Role{Name: machine.Server, Present: true, Settings: map[string]string{
-			"data-dir": dir, "port": "6443", "gossip-port": "7946", "cluster-cidr": "10.42.0.0/16", "service-cidr": "10.43.0.0/16"}},
+			"data-dir": dir, "port": "6443", "console-port": "6444", "gossip-port": "7946", "cluster-cidr": "10.42.0.0/16", "service-cidr": "10.43.0.0/16"}},
 		Agent: machine.Role{Name: machine.Agent, Present: true, Settings: map[string]string{"gossip-port": "7946", "resolv-conf": "/etc/resolv.conf"}},
 	}
 }
@@ -95,7 +95,7 @@ func TestNetworkIsReadAndNotChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{") has port 6443/tcp", "has port 7947/udp", "10.42.7.0/24 overlaps", "routing table 7200", "no default route",
-		`opens the chain "inet f through"`, "nft insert rule inet f inbound ip saddr 10.42.0.0/16 accept", "allows 6443/tcp, 7946/tcp"} {
+		`opens the chain "inet f through"`, "nft insert rule inet f inbound ip saddr 10.42.0.0/16 accept", "allows 6443/tcp, 6444/tcp, 7946/tcp"} {
 		if !strings.Contains(both.String(), want) {
 			t.Errorf("no %q in\n%s", want, &both)
 		}

@@ -24,7 +24,7 @@ type port struct {
 	link          string // the link for which the kernel holds the port
 }
 
-// clusterPorts returns the ports that other machines of the cluster must reach.
+// clusterPorts returns the ports that other machines must reach.
 func clusterPorts(c *checker) []port {
 	var all []port
 	server, node := c.machine.Server.Settings, c.machine.Agent.Settings
@@ -33,6 +33,9 @@ func clusterPorts(c *checker) []port {
 		api, _ := strconv.Atoi(server["port"])
 		gossip, _ = strconv.Atoi(server["gossip-port"])
 		all = append(all, port{api, "tcp", "the API", Failure, "another --port", ""})
+		if console, _ := strconv.Atoi(server["console-port"]); console != 0 {
+			all = append(all, port{console, "tcp", "the console", Warning, "another --console-port", ""})
+		}
 	}
 	for i := range c.roles() { // an agent beside a server takes the next port
 		for _, protocol := range []string{"tcp", "udp"} {
