@@ -269,3 +269,14 @@ func checkCodeFlow(t *testing.T, issuer *oidctest.Issuer, browser apiCaller) {
 		follow(visitIssuer(), "/#error=")
 	}
 }
+
+func TestBadConsoleFlagsAreRefused(t *testing.T) {
+	c := config(t, "s1")
+	c.Console.Host, c.Console.TLSSecret, c.Console.OIDC.SecretFile = "https://a.test", "kube-system/holt-cluster", t.TempDir()
+	err := fmt.Sprint(server.Run(t.Context(), c))
+	for _, flag := range []string{"--console-host", "--console-tls-secret", "--console-oidc-client-secret-file"} {
+		if !strings.Contains(err, flag) {
+			t.Errorf("%s is not named in: %s", flag, err)
+		}
+	}
+}

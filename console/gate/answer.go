@@ -42,8 +42,6 @@ type sandbox struct {
 	sent bool
 }
 
-func newSandbox(w http.ResponseWriter) *sandbox { return &sandbox{ResponseWriter: w} }
-
 func (s *sandbox) WriteHeader(code int) {
 	h := s.Header()
 	for name := range h {

@@ -27,7 +27,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	root, _, _ := strings.Cut(strings.TrimLeft(r.URL.Path, "/"), "/")
 	isAPI := root == "api" || root == "apis" || root == "version" || root == "holt"
 	isPage := !isAPI && !strings.HasPrefix(r.URL.Path, "/login/")
-	sandboxed := newSandbox(w)
+	sandboxed := &sandbox{ResponseWriter: w}
 	switch {
 	case isForeign(r) && !(opensTab(r) && (isPage || r.URL.Path == PathCallback)):
 		Fail(sandboxed, Errorf(http.StatusForbidden, "the console answers only its own page; a proxy in front must keep the header Host"))

@@ -33,7 +33,7 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, ""
 	case a.ResourceRequest && asksForProtected(a):
 		return false, protected.Refusal
-	case a.User.Console && leaderMustProtect(a):
+	case leaderMustProtect(a) && IsFromConsole(ctx):
 		return false, "the console changes Secrets and ConfigMaps of kube-system only by name: apply or delete each object, or use kubectl"
 	case !a.ResourceRequest && a.Path == "/holt/v1/renew" && a.Verb == "post" && a.User.In(NodesGroup):
 		return true, ""

@@ -15,9 +15,12 @@ type consoleResult struct {
 
 // FromConsole marks a request that the console's port has authenticated, or refused with err. Its user is never Trusted.
 func FromConsole(ctx context.Context, user User, err error) context.Context {
-	user.Console, user.Trusted = true, false
+	user.Trusted = false
 	return context.WithValue(ctx, consoleKey{}, consoleResult{user, err})
 }
+
+// IsFromConsole reports whether the request has come through the console's port of this server.
+func IsFromConsole(ctx context.Context) bool { return ctx.Value(consoleKey{}) != nil }
 
 // leaderMustProtect reports whether only the leader can keep a write away from protected objects, because the request has no
 // name. A leader up to v0.2.0 does not, and would answer a deletecollection with the cluster's keys.

@@ -12,8 +12,6 @@ type User struct {
 	// Trusted says that the client itself has shown the certificate of an administrator or a server. Only such a user reaches
 	// the cluster's own keys. Privileged is not enough, because a role can allow impersonating its groups.
 	Trusted bool
-	// Console says that the request has come through the console's port of this server.
-	Console bool
 }
 
 // In reports whether the user is a member of group.

@@ -32,7 +32,7 @@ func CredentialOf(r *http.Request, user auth.User) (Credential, error) {
 	hasCertificate := sender.Name != auth.Anonymous
 	wanted, err := impersonation.Wanted(r.Header)
 	switch {
-	case user.Console:
+	case auth.IsFromConsole(r.Context()):
 		return Credential{}, gate.Errorf(http.StatusForbidden, "a login cannot make links: run holt console --link")
 	case err != nil, wanted != nil, hasCertificate && sender.Name != user.Name:
 		return Credential{}, gate.Errorf(http.StatusForbidden, "impersonation gets no link: run holt console without --link")
