@@ -115,6 +115,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	recordChanges := serveChanges(cfg, m, users.authz, own)
 	sampleMetrics := newMetricsHistory(cfg, m, users.authz, own)
 	own.addLogs(cfg, m, users, c)
+	consolePort := newConsolePort(cfg, m, users, own)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -124,8 +125,8 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	web.HTTP.ConnState = c.agentPool.Track
 
 	boot := bootstrap.New(bootstrap.Config{Kinds: m.kinds, Store: m.store, Raft: m.raft, Keys: m.keys,
-		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, NoHistory: cfg.NoHistory, ServiceCIDRs: cfg.serviceCIDRs(),
-		ServiceIP: cfg.serviceAddress(KubernetesAddress), Port: int32(cfg.Port), Log: cfg.Log}, creds.initial)
+		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, NoHistory: cfg.NoHistory, Console: cfg.Console.Port != 0,
+		ServiceCIDRs: cfg.serviceCIDRs(), ServiceIP: cfg.serviceAddress(KubernetesAddress), Port: int32(cfg.Port), Log: cfg.Log}, creds.initial)
 	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics)
 	joiner := &membership.Joiner{Name: cfg.Name, Address: cfg.address(), DataDir: cfg.DataDir, Join: cfg.Join,
 		Store: m.store, Raft: m.raft, TLS: m.identity.ClientTLS, UpdateCertificate: renewal.matchConfig,
@@ -148,7 +149,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
 		memory.ForServer().Run,
 	}
-	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics,
+	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics, consolePort(handler),
 		competeFor(ctx, virtualIP, m.raft, cfg.GossipPort)}
 	return runServices(ctx, m, web, joiner, atOnce, onceReady, cfg.Log)
 }
@@ -231,7 +232,7 @@ func newClients(m *member, log *slog.Logger) *clients {
 
 func newSites(cfg *Config, reg *kinds.Registry) sites.Sites {
 	return sites.Sites{Off: cfg.NoSites, Gateways: gateway.Config{Kinds: reg, Reader: new(gateway.Reader),
-		Ranges: cfg.LoadBalancerRanges, NoLoadBalancers: cfg.NoLoadBalancers, Reserved: reservedPorts(cfg)}}
+		Ranges: cfg.LoadBalancerRanges, NoLoadBalancers: cfg.NoLoadBalancers, Reserved: reservedPorts(cfg), ConsolePort: cfg.Console.Port}}
 }
 
 // observability holds a server's metrics and audit log.

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,8 +13,8 @@ import (
 type Gate struct {
 	Options func() Options
 	// Redeem exchanges a one-time code for a token. Logout ends a token. Their errors go through Fail.
-	Redeem func(*http.Request, Redemption) (Grant, error)
-	Logout func(r *http.Request, token string) error
+	Redeem func(context.Context, Redemption) (Grant, error)
+	Logout func(ctx context.Context, token string) error
 	// OIDC serves PathOIDC and PathCallback. It may be nil.
 	OIDC http.Handler
 	// API must check the token, which is no longer in the request.
@@ -26,7 +27,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	root, _, _ := strings.Cut(strings.TrimLeft(r.URL.Path, "/"), "/")
 	isAPI := root == "api" || root == "apis" || root == "version" || root == "holt"
 	isPage := !isAPI && !strings.HasPrefix(r.URL.Path, "/login/")
-	sandboxed := newSandbox(w)
+	sandboxed := &sandbox{ResponseWriter: w}
 	switch {
 	case isForeign(r) && !(opensTab(r) && (isPage || r.URL.Path == PathCallback)):
 		Fail(sandboxed, Errorf(http.StatusForbidden, "the console answers only its own page; a proxy in front must keep the header Host"))
