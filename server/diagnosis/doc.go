@@ -19,6 +19,7 @@
 //   - A Diagnosis quotes an object only if Examiner.May allows it, and names what it has left out. The scheduler's verdicts
 //     belong to a pod. The ports and certificates of a site belong to its Ingress. The health and the use of a volume belong to
 //     its claim.
+//   - A conflict names its winner in another namespace only if Examiner.May allows that.
 //   - Every Finding has a next step. Its texts are single lines of printable characters.
 //   - A command contains only names that the API has validated.
 //

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
@@ -18,6 +19,9 @@ import (
 
 // slowStart is how long a pod may be unready before its failing probe is an error.
 const slowStart = apps.SlowStart
+
+// quickStart is how long a live caller ignores the Events of a new pod. Its first probes often fail.
+const quickStart = 2 * time.Second
 
 var failureAdvice = []advice{
 	{"DeadlineExceeded", "raise activeDeadlineSeconds, and create the pod again"},
@@ -45,6 +49,9 @@ func (v visit) pod(pod *corev1.Pod) {
 // pods examines the pods of a workload or a Service. Of the findings with one next step it keeps the first.
 func (v visit) pods(all []*corev1.Pod, keep func(Finding) bool) {
 	for _, pod := range all {
+		if v.Survey && flawless(pod) {
+			continue
+		}
 		at, others := v.at(pods, pod.Namespace, pod.Name), v.d.Findings
 		if !at.first() {
 			continue
@@ -59,6 +66,16 @@ func (v visit) pods(all []*corev1.Pod, keep func(Finding) bool) {
 			}
 		}
 	}
+}
+
+// flawless reports whether a survey can find nothing in the pod. That holds for most pods, and saves their examination.
+func flawless(pod *corev1.Pod) bool {
+	for _, s := range containers(pod) {
+		if !s.Ready || s.State.Waiting != nil || s.LastTerminationState.Terminated != nil || len(s.AllocatedResourcesStatus) > 0 {
+			return false
+		}
+	}
+	return pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil && podutil.Ready(pod)
 }
 
 func anyFinding(Finding) bool { return true }
@@ -81,6 +98,8 @@ func (v visit) unscheduled(pod *corev1.Pod) {
 	condition := ptr.Deref(podutil.Condition(pod, corev1.PodScheduled), corev1.PodCondition{})
 	switch {
 	case len(v.d.Findings) > before: // no node helps
+	case v.Live && v.Survey && condition.Reason == "" && v.Now.Sub(pod.CreationTimestamp.Time) < slowStart:
+		v.warn("no node yet", "wait for the scheduler", "")
 	case v.Survey: // the condition has the scheduler's last verdict
 		v.add(errorIf(condition.Reason == corev1.PodReasonUnschedulable), joined("no node", condition.Message), "ask the scheduler",
 			inNamespace("holt why pod/"+pod.Name, pod.Namespace))
@@ -158,6 +177,8 @@ func (v visit) lostNode(pod *corev1.Pod) bool {
 	}
 	next := v.at(nodes, "", pod.Spec.NodeName)
 	switch n, allowed := read[*corev1.Node](next); {
+	case !allowed && v.Live && pod.DeletionTimestamp != nil && apps.PodStatusOf(v.View, pod, v.Now).Faulty: // its state tells as much
+		v.fail("its node "+pod.Spec.NodeName+" is lost", "ask an administrator to start the node, or to remove it", v.kubectl("describe"))
 	case !allowed, n != nil && podrules.NodeReady(n):
 		return false
 	case n == nil:
@@ -171,8 +192,11 @@ func (v visit) lostNode(pod *corev1.Pod) bool {
 // unready explains a pod whose containers show no cause.
 func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	cause, describe := "not ready on "+pod.Spec.NodeName, v.kubectl("describe")
-	last := ptr.Deref(v.lastEvent(pod), corev1.Event{})
-	probe := v.lastEvent(pod, "Unhealthy")
+	var last corev1.Event
+	var probe *corev1.Event
+	if !v.Live || v.Now.Sub(pod.CreationTimestamp.Time) >= quickStart {
+		last, probe = ptr.Deref(v.lastEvent(pod), last), v.lastEvent(pod, "Unhealthy")
+	}
 	switch {
 	case pod.Status.Reason != "":
 		v.fail(joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does without that", describe)
