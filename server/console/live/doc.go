@@ -15,5 +15,7 @@
 //   - A viewer learns of a removal only if it has got the item. After a change of its rights it gets a reset.
 //   - The sources are independent, so a pod may arrive before its app. A costly source delays no other source.
 //
+// Rejected: an examination with the rights of each viewer. It is exact for every role, but its cost grows with the viewers.
+//
 // Each source, poll and viewer has one goroutine. Items are immutable.
 package live

@@ -30,7 +30,7 @@ type machines struct {
 func (r *run) machineSource() *source {
 	m := &machines{run: r}
 	measured, asked, reported := r.usage.changes(), r.answers.changes(), r.report.changes()
-	return &source{resources: []string{nodes, pods}, patience: 2 * tick, compute: m.compute, mark: func(p *pass) {
+	return &source{resources: []string{nodes, pods}, compute: m.compute, mark: func(p *pass) {
 		if measured() || p.complete {
 			p.markAll(p.View.List(nodes, ""))
 		}
@@ -41,7 +41,7 @@ func (r *run) machineSource() *source {
 			if pod, ok := e.Object.Value.(*corev1.Pod); !ok {
 				p.dirty[e.Object.Key] = true
 			} else if e.Type != fsm.Modified || changesLoad(e.Prev.Value.(*corev1.Pod), pod) {
-				p.dirty[fsm.Key{Resource: nodes, Name: pod.Spec.NodeName}] = true
+				p.markLater(fsm.Key{Resource: nodes, Name: pod.Spec.NodeName})
 			}
 		}
 	}}
@@ -75,7 +75,7 @@ func (m *machines) compute(p *pass, key fsm.Key) (again time.Time) {
 	if o, exists := p.View.Get(key); exists {
 		node = new(summary.MachineOf(p.View, o.Value.(*corev1.Node), m.usage.get(), m.UnreachableSeconds, p.Now))
 		if nodeProblems(p, o); !node.EvictAt.IsZero() {
-			again = p.Now.Add(recheck)
+			again = p.recheck
 		}
 	}
 	i := slices.IndexFunc(m.members, func(member Member) bool { return member.Name == key.Name })

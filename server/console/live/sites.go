@@ -148,7 +148,7 @@ func (t *siteTable) compute(p *pass, key fsm.Key) (again time.Time) {
 		found[key] = p.examine(o)
 		if n.clean[key] = len(found[key]) == 0; !n.clean[key] {
 			t.problem(p, o, found[key], listed)
-			again = p.Now.Add(recheck)
+			again = p.recheck
 		}
 	}
 	readers := map[fsm.Key]fsm.Key{} // the certificate of a site belongs to its Ingress

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/apps"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/console/summary"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -22,10 +23,10 @@ const (
 	tick = 100 * time.Millisecond
 	// gather is the shortest pause between two passes.
 	gather = 40 * time.Millisecond
-	// recheck is how often a problem is examined again. Its cause may be in any object.
-	recheck = time.Second
+	// maxRechecks bounds the problems that a source examines again in a second.
+	maxRechecks = 100
 	// A source aims at one part in restFactor of a core. It may save up for the time of burst.
-	restFactor = 50
+	restFactor = 80
 	burst      = 5 * time.Second
 )
 
@@ -51,10 +52,13 @@ type pass struct {
 	*diagnosis.Examiner
 	ctx context.Context
 	log *slog.Logger
+	// recheck is when to examine a problem again. Its cause may be in any object.
+	recheck time.Time
 	// complete is set at the start, and if events are lost.
 	complete bool
 	events   []fsm.Event
 	dirty    map[fsm.Key]bool
+	due      map[fsm.Key]time.Time
 	items    []*item // of the key that is being computed
 }
 
@@ -62,6 +66,11 @@ func (p *pass) markAll(objects iter.Seq[*fsm.Object]) {
 	for o := range objects {
 		p.dirty[o.Key] = true
 	}
+}
+
+// markLater gathers the changes of a key for a time that grows with the keys that wait.
+func (p *pass) markLater(key fsm.Key) {
+	p.due[key] = apps.Earlier(p.due[key], p.Now.Add(time.Duration(1+len(p.due))*minGap))
 }
 
 // examine returns no variant for an object without findings.
@@ -110,18 +119,22 @@ func (s *source) follow(ctx context.Context, r *run) {
 		_ = r.Store.WaitChange(waiting, s.revision, s.resources...) // the timeout is the tick
 		cancel()
 		start := time.Now()
-		s.step(ctx, r)
+		busy := s.step(ctx, r)
 		cost := time.Since(start)
 		debt, last = min(max(debt-start.Sub(last), -burst)+restFactor*cost, max(s.patience, 4*cost)), start
-		pause = max(gather, debt)
+		if pause = max(gather, debt); busy {
+			pause = max(pause, min(s.patience, minGap)) // viewers take no more
+		}
 	}
 }
 
-func (s *source) step(ctx context.Context, r *run) {
-	p := &pass{ctx: ctx, log: r.Log, dirty: map[fsm.Key]bool{}}
+// step makes one pass, and reports whether it has had events.
+func (s *source) step(ctx context.Context, r *run) bool {
+	p := &pass{ctx: ctx, log: r.Log, due: s.due, dirty: map[fsm.Key]bool{}}
 	p.events, p.complete = s.poll(r.Store)
 	// The view is taken after the events, so it contains them all.
 	p.Examiner = &diagnosis.Examiner{Config: r.offline(), View: r.Store.View(), Now: time.Now(), Survey: true, Live: true}
+	p.recheck = p.Now.Add(time.Duration(1+len(s.due)/maxRechecks) * time.Second)
 	if p.complete {
 		for key := range s.items {
 			p.dirty[key] = true
@@ -136,7 +149,7 @@ func (s *source) step(ctx context.Context, r *run) {
 	var changes []change
 	for key := range p.dirty {
 		if ctx.Err() != nil {
-			return
+			return false
 		}
 		p.items = nil
 		delete(s.due, key)
@@ -146,6 +159,7 @@ func (s *source) step(ctx context.Context, r *run) {
 		changes = s.replace(changes, key, p.items)
 	}
 	r.board.publish(changes)
+	return len(p.events) > 0
 }
 
 // poll returns the new events. If it cannot, it starts new watches and reports that.

@@ -64,7 +64,7 @@ func (r *run) volume(p *pass, key fsm.Key) time.Time {
 			return nil
 		}))
 	}
-	return p.Now.Add(recheck)
+	return p.recheck
 }
 
 // blocksPod reports whether an unbound claim keeps a pod from a node. The pod's app then has the claim's problem.

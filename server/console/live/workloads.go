@@ -111,7 +111,7 @@ func (r *run) app(p *pass, key fsm.Key) time.Time {
 		return summary.AppProblem(p.ctx, p.Examiner, o, s.Health)
 	}))
 	if troubled || s.Health == apps.Progressing {
-		return p.Now.Add(recheck)
+		return p.recheck
 	}
 	return s.Recheck
 }

@@ -73,7 +73,7 @@ func Hosts(listeners []routing.Listener) []*Host {
 func pathsOf(rules []*routing.Rule) (all []Path) {
 	for _, rule := range rules {
 		kind, _ := diagnosis.KindNamed(rule.Source.Kind)
-		p := Path{Object: fsm.Key{Resource: kind.Resource, Namespace: rule.Source.Namespace, Name: rule.Source.Name}, Text: cmp.Or(rule.Match.Path, "/")}
+		p := Path{Object: fsm.Key{Resource: kind.Resource, Namespace: rule.Source.Namespace, Name: rule.Source.Name}, Text: rule.Match.Path}
 		if len(rule.Backends) == 0 {
 			all = append(all, p)
 		}

@@ -135,7 +135,7 @@ type Site struct {
 // Route leads from a path to one Service.
 type Route struct {
 	Object  string `json:"object"` // kind/name
-	Path    string `json:"path"`
+	Path    string `json:"path"`   // as in the metrics of sites; empty for a default backend and a TLSRoute
 	Service string `json:"service,omitempty"`
 	App     string `json:"app,omitempty"`
 	// Endpoints counts the ready endpoints.
