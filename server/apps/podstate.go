@@ -59,6 +59,8 @@ func PodStatusOf(v fsm.View, pod *corev1.Pod, now time.Time) PodStatus {
 		return PodStatus{State: Done}
 	case pod.Status.Phase == corev1.PodFailed:
 		return PodStatus{State: Failing, Faulty: true}
+	case len(pod.Spec.SchedulingGates) > 0:
+		return PodStatus{State: Waiting}
 	case pod.Spec.NodeName == "":
 		return unplaced(pod, now)
 	case lost:
@@ -97,6 +99,10 @@ func placed(pod *corev1.Pod, now time.Time) PodStatus {
 	}
 	if failing.Serves {
 		return PodStatus{State: Ready, Serves: true}
+	}
+	completed := func(s corev1.ContainerStatus) bool { return s.State.Terminated != nil }
+	if pod.Spec.RestartPolicy != corev1.RestartPolicyAlways && slices.ContainsFunc(pod.Status.ContainerStatuses, completed) {
+		return PodStatus{State: Ending} // the pod stays unready while its other containers finish
 	}
 	since := ptr.Deref(podutil.Condition(pod, corev1.PodReady), corev1.PodCondition{LastTransitionTime: pod.CreationTimestamp}).LastTransitionTime.Time
 	if due := since.Add(SlowStart); now.Before(due) && pod.Status.Reason == "" && !hasStopped(pod, since) {
