@@ -9,9 +9,12 @@ export const bytes: Unit = (n) => {
   const power = Math.min(Math.floor(Math.log2(Math.max(n, 1)) / 10), 5);
   return `${short(n / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][power]}`;
 };
-export const cores: Unit = (n) => (n === 0 ? "0" : n < 1 ? `${short(Math.max(n * 1000, 0.1))}m` : short(n));
+export const cores: Unit = (n) =>
+  n === 0 ? "0" : n < 1 ? `${short(Math.max(n * 1000, 0.1))}m` : `${short(n)} ${n === 1 ? "core" : "cores"}`;
 export const rate: Unit = (n) => `${short(n)}/s`;
 export const latency: Unit = (seconds) => (seconds < 1 ? `${short(seconds * 1000)} ms` : `${short(seconds)} s`);
+/** Latencies are counted in buckets, and the first ends at 5 ms. */
+export const quantile: Unit = (seconds) => (seconds < 0.005 ? "< 5 ms" : latency(seconds));
 export const percent: Unit = (part) => `${short(part * 100)} %`;
 
 /** An unknown value is a dash, never a zero. */

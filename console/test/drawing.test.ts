@@ -1,6 +1,7 @@
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
 import type { Change } from "../src/api/wire";
+import { fold } from "../src/parts/fold";
 import { ceiling, plot, sum } from "../src/parts/plot";
 import { bands } from "../src/screens/bands";
 
@@ -35,4 +36,20 @@ test("a band lasts until the next change of health", () => {
   );
   deepEqual(bands([at(5, "restart")], 0, 10, "error"), [{ from: 0, to: 10, severity: "error" }]);
   deepEqual(bands([at(5, "rollout")], 0, 10), []);
+});
+
+test("a crash loop is one row between two edits", () => {
+  const of = (app: string, type: Change["type"]) => ({ app, type, summary: type });
+  const rows = fold([
+    of("a", "restart"),
+    of("b", "restart"),
+    of("b", "scaled"),
+    of("a", "restart"),
+    of("a", "rollout"),
+    of("a", "restart"),
+  ]);
+  deepEqual(
+    rows.map(({ app, type, times }) => `${app} ${type} ${times}`),
+    ["a restart 2", "b restart 1", "b scaled 1", "a rollout 1", "a restart 1"],
+  );
 });

@@ -6,7 +6,7 @@ import { bytes, commandLine, cores, duration, imageTag, known, latency } from ".
 
 test("amounts have their unit", () => {
   deepEqual([0, 1536, 2 ** 28, 2 ** 40].map(bytes), ["0 B", "1.5 KiB", "256 MiB", "1 TiB"]);
-  deepEqual([0, 0.0042, 0.25, 1.5, 64].map(cores), ["0", "4.2m", "250m", "1.5", "64"]);
+  deepEqual([0, 0.0042, 0.25, 1.5, 64].map(cores), ["0", "4.2m", "250m", "1.5 cores", "64 cores"]);
   deepEqual([-5, 59_999, 60_000, 3 * 86_400_000].map(duration), ["0 s", "59 s", "1 min", "3 days"]);
   deepEqual([known(latency, undefined), known(latency, 0.012)], ["–", "12 ms"]);
   equal(imageTag("registry.test:5000/team/shop@sha256:0123456789abcdef"), "shop@01234567");

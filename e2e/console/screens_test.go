@@ -40,7 +40,7 @@ func causesAreTwoClicksAway(s scene) {
 	tab.Click(problem+" a", "^reports")
 	tab.See("[aria-label=Diagnosis] .facts", "agent-1.*memory")
 	tab.Click("nav a", "Sites")
-	tab.See("tr", "blog.example.com .*503")
+	tab.See("tr", "blog.example.com .*no ready endpoint")
 	tab.See("td .error", "%")
 	tab.Click("nav a", "Home")
 	tab.Click(problem+" a", "^checkout")

@@ -1,7 +1,7 @@
 import { podsByNode } from "../api/live";
 import type { Plan, PlannedPod } from "../api/wire";
 import { byText, count } from "../format";
-import { type Cell, Cells } from "../parts/Cells";
+import { type Cell, Cells, Legend } from "../parts/Cells";
 import { Diff } from "../parts/Diff";
 import { dotted } from "../parts/Layout";
 import { Alert } from "../parts/States";
@@ -48,6 +48,7 @@ export function PlanView({ plan: { objects, pods, blocked = [], notes = [], inco
         </div>
       ))}
       {more}
+      <Legend pods={nodes.flatMap(([node, planned]) => cells(node, planned))} />
       {notes.map((note) => (
         <small key={note}>{note}</small>
       ))}

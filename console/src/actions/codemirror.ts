@@ -12,6 +12,7 @@ export function mount(parent: HTMLElement, doc: string, changed: (text: string) 
     doc,
     extensions: [
       lineNumbers(),
+      EditorView.lineWrapping,
       history(),
       keymap.of([...defaultKeymap, ...historyKeymap]),
       yaml(),

@@ -1,4 +1,5 @@
 // Past changes and metrics.
+import { useRef } from "preact/hooks";
 import { json, type Parameters, withQuery } from "./client";
 import { cluster } from "./live";
 import { useQuery } from "./query";
@@ -11,12 +12,14 @@ export const notable = [...edits, "restart", "unhealthy", "healthy"];
 
 export const hasHistory = () => !!cluster.value?.history;
 
-/** Follows the newest changes. After the first answer it asks only for newer ones. */
+/** Follows the newest changes. Most requests ask only for newer ones; a server that catches up adds older ones too. */
 export function useChanges(filter: Parameters & { limit: number }, wanted = true) {
   const path = "/holt/v1/history/changes";
+  const polls = useRef(0);
   return useQuery<Changes>(
     wanted && hasHistory() ? withQuery(path, filter) : "",
-    async (signal, last) => {
+    async (signal, known) => {
+      const last = ++polls.current % 15 ? known : undefined;
       const page = await json<Changes>(withQuery(path, { ...filter, since: last?.changes[0]?.time ?? filter.since }), { signal });
       if (!last) return page;
       const all = [...new Map([...page.changes, ...last.changes].map((change) => [change.id, change])).values()];

@@ -83,6 +83,8 @@ function podsBy(key: (pod: Pod) => string) {
   });
 }
 
+export const troubledApps = computed(() => new Set([...problems.value.values()].map((problem) => problem.app)));
+
 /** The pods without a node have the key "". */
 export const podsByNode = podsBy((pod) => pod.node ?? "");
 export const podsByApp = podsBy((pod) => pod.app);

@@ -28,7 +28,7 @@ function useLines(path: string, finite: boolean) {
         const added = lines.map((line) => ({ ...line, text: plain(line.text), number: number++ }));
         setState((old) => ({
           data: ((!first && old.data) || []).concat(added).slice(-maxLines),
-          notes: [...new Set([...((!first && old.notes) || []), ...notes])].slice(-3),
+          notes: [...new Set([...((!first && (old.data?.length || !added.length) && old.notes) || []), ...notes])].slice(-3),
         }));
       },
       lost: (error) => setState((old) => ({ ...old, error: codeOf(error) ? error : old.error, notes: ["Connecting again…"] })),
@@ -42,6 +42,7 @@ export function Logs({ app, label, since, until }: { app: string; label: string;
   const [tail, setTail] = useState(1000);
   const [filter, setFilter] = useState("");
   const query = useLines(withQuery("/holt/v1/history/logs", { app, since, until, tail, follow: !until }), !!until);
+  const notes = query.notes?.join("; ");
   const all = query.data;
   const lines = useMemo(
     () => (filter ? all?.filter((line) => matches(filter, `${line.pod} ${line.container} ${line.text}`)) : all) ?? [],
@@ -59,21 +60,23 @@ export function Logs({ app, label, since, until }: { app: string; label: string;
           onInput={(event) => setFilter(event.currentTarget.value)}
         />
         <small class="grow">
-          {count(lines.length, "line")} <span class="warning">{query.notes?.join(" ")}</span>
+          {count(lines.length, "line")} {lines.length > 0 && notes && <span class="warning">· {notes}</span>}
         </small>
         {tail < maxLines && (all?.length ?? 0) >= tail && (
           <button type="button" onClick={() => setTail(maxLines)}>
             Load older lines
           </button>
         )}
-        <Command line={commandLine("holt", "logs", `${kindOf(app)}/${nameOf(app)}`, "-n", namespaceOf(app), "-f")} />
+        <Command line={commandLine("holt", "tail", `${kindOf(app)}/${nameOf(app)}`, "-n", namespaceOf(app), ...(until ? [] : ["-f"]))} />
       </div>
       <Loaded query={query}>
         {() =>
           lines.length ? (
             <Lines key={filter} app={app} label={label} lines={lines} />
           ) : (
-            <Empty title={filter ? "No line matches the filter." : until ? "No lines in this time." : "No lines yet."} />
+            <Empty title={filter ? "No line matches the filter." : until ? "No lines in this time." : "No lines yet."}>
+              <p>{notes}</p>
+            </Empty>
           )
         }
       </Loaded>
@@ -127,11 +130,11 @@ function Row({ app, line, container }: { app: string; line: Line; container: boo
     <div style={{ "--hue": hue(line.pod) }}>
       <time class="wide" title={date(line.time)}>
         {clockWithSeconds(line.time)}
-      </time>
+      </time>{" "}
       <span class={deleted ? "pod deleted" : "pod"} title={line.pod + (deleted ? " (deleted)" : "")}>
         {line.pod.slice(line.pod.lastIndexOf("-") + 1)}
         {container && `/${line.container}`}
-      </span>
+      </span>{" "}
       {(line.text.startsWith("{") || line.text.length > 160) && (
         <button type="button" onClick={unfold}>
           unfold

@@ -11,9 +11,14 @@ interface Props {
 export const Cause = ({ chain, cause, next, command }: Props) => (
   <div class="cause">
     <p>
-      {cause} {chain && <small>{chain.join(" → ")}</small>}
+      {chain && (
+        <span class="muted" title={chain.join(" → ")}>
+          {chain.at(-1)}:{" "}
+        </span>
+      )}
+      {cause}
     </p>
-    {next && <p class="muted">{next}</p>}
+    {next && <p class="next">{next}</p>}
     {command && <Command line={command} />}
   </div>
 );

@@ -4,6 +4,7 @@ import type { Query } from "../api/query";
 import type { Change, Changes } from "../api/wire";
 import { date } from "../format";
 import { here } from "../frame/route";
+import { fold } from "./fold";
 import { Empty, Loaded, NoHistory } from "./States";
 import { type Column, Table, usePages } from "./Table";
 import { Ago, PodName } from "./Text";
@@ -21,13 +22,15 @@ const object: Column<Change> = {
     </>
   ),
 };
-const summary: Column<Change> = {
+const summary: Column<Change & { times: number }> = {
   title: "Change",
   class: "wrap",
   cell: (change) => (
     <a class="change" href={toChange(change)}>
       <i class={markOf(change)} />
-      <span>{change.summary}</span>
+      <span>
+        {change.summary} {change.times > 1 && <small>{change.times} times</small>}
+      </span>
     </a>
   ),
 };
@@ -38,11 +41,13 @@ interface Props {
   size: number;
   /** All changes are of one object. */
   single?: boolean;
-  keep?(change: Change, index: number): boolean;
+  /** The list has no further pages. */
+  brief?: boolean;
+  keep?(change: Change): boolean;
 }
 
-export function ChangeList({ query, size, single, keep = () => true }: Props) {
-  const [rows, more] = usePages(query.data?.changes.filter(keep) ?? [], size);
+export function ChangeList({ query, size, single, brief, keep = () => true }: Props) {
+  const [rows, more] = usePages(fold(query.data?.changes.filter(keep) ?? []), size);
   if (!hasHistory()) return <NoHistory />;
   return (
     <Loaded query={query}>
@@ -50,7 +55,7 @@ export function ChangeList({ query, size, single, keep = () => true }: Props) {
         rows.length ? (
           <>
             <Table label="Changes" rows={rows} columns={single ? [when, summary] : [when, object, summary, author]} />
-            {more}
+            {!brief && more}
           </>
         ) : (
           <Empty title="No changes.">

@@ -2,7 +2,7 @@ import { signal } from "@preact/signals";
 import { hasHistory, latest, seriesOf } from "../api/history";
 import type { Query } from "../api/query";
 import type { Change, Charts } from "../api/wire";
-import { bytes, clock, cores, date, known, latency, rate, type Unit } from "../format";
+import { bytes, clock, cores, date, known, latency, quantile, rate, type Unit } from "../format";
 import { go, here, parameter, selection } from "../frame/route";
 import { markOf } from "./ChangeList";
 import { Choice } from "./Layout";
@@ -66,8 +66,8 @@ export function Sparkline({ charts, value, ...line }: Line & { charts: Charts | 
   const shown = charts && visible(charts, line);
   return (
     <span class="sparkline">
-      {known(metrics[line.metric][1], value ?? latest(charts, line.subject, line.metric))}
       {hasHistory() && <Curve values={shown?.values ?? []} top={(shown?.highest || 1) * 1.2} />}
+      <span>{known(metrics[line.metric][1], value ?? latest(charts, line.subject, line.metric))}</span>
     </span>
   );
 }
@@ -107,7 +107,7 @@ function Chart({ charts, line, marks }: { charts: Charts; line: Line; marks?: Ch
           {at && ` at ${clock(at)}`}
         </small>
         <span>
-          <b>{known(unit, value)}</b> {!!line.limit && <small>of {unit(line.limit)}</small>}
+          <b>{known(unit === latency ? quantile : unit, value)}</b> {!!line.limit && <small>of {unit(line.limit)}</small>}
         </span>
       </figcaption>
       {values.some((v) => v !== null) ? (

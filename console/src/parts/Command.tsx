@@ -7,7 +7,7 @@ export function Command({ line }: { line: string }) {
   const copy = () => navigator.clipboard.writeText(line).then(() => setCopied(line));
   return (
     <div class="command">
-      <code>{line}</code>
+      <code>{line.split(" ").map((word, i) => [i > 0 && " ", <span key={word}>{word}</span>])}</code>
       <IconButton icon={copied === line ? "check" : "copy"} label={copied === line ? "Copied" : "Copy the command"} onClick={copy} />
     </div>
   );

@@ -45,7 +45,7 @@ export function Dialog({ title, shape, onClose = closeDialog, children }: Props)
       }}
       onMouseDown={(event) => event.target === ref.current && onClose()}
     >
-      <div class="stack">
+      <div class="stack" tabIndex={-1}>
         <div class="heading">
           <h2>{title}</h2>
           <IconButton icon="close" label="Close" onClick={onClose} />

@@ -7,7 +7,7 @@ export const Diff = ({ fields }: { fields: Field[] | undefined }) =>
     <div class="diff card">
       {fields.map(({ path, from, to }) => (
         <div key={path}>
-          <code>{path}</code>
+          <code>{path.split(/(?=\.)/).map((step) => [step, <wbr key={step} />])}</code>
           {from !== undefined && <del>{text(from)}</del>}
           {to !== undefined && <ins>{text(to)}</ins>}
         </div>

@@ -4,8 +4,7 @@ import { Icon } from "./Icon";
 import { Facts } from "./Layout";
 
 /** The answer of holt why. */
-export function Findings({ diagnosis: { findings = [], notes = [], unchecked, placement } }: { diagnosis: Diagnosis }) {
-  if (!findings.length && !notes.length && !unchecked) return null;
+export function Findings({ diagnosis: { findings = [], notes = [], checked, unchecked, placement } }: { diagnosis: Diagnosis }) {
   return (
     <div class="stack">
       {findings.length > 0 && (
@@ -26,7 +25,12 @@ export function Findings({ diagnosis: { findings = [], notes = [], unchecked, pl
       {notes.map((note) => (
         <small key={note}>{note}</small>
       ))}
-      {unchecked && <small>Not checked: {unchecked.join("; ")}</small>}
+      {!findings.length && (
+        <details>
+          <summary>The diagnosis finds no problem.</summary>
+          <Facts of={{ Checked: checked?.join("; "), "Not checked": unchecked?.join("; ") }} />
+        </details>
+      )}
     </div>
   );
 }
@@ -37,10 +41,13 @@ function Placement({ placement }: { placement: Explanation }) {
     placement.nodes ?? [],
     (node) => node.refusals?.flatMap((refusal) => refusal.reasons).join("; ") ?? "has room",
   );
-  const lines = [...groups].map(([reason, [first, ...others]]) => [first?.node + (others.length ? ` +${others.length}` : ""), reason]);
+  const lines = [...groups].map(([reason, [first, ...others]]) => [
+    first?.node + (others.length ? ` and ${others.length} more` : ""),
+    reason,
+  ]);
   return (
     <details open={lines.length <= 5}>
-      <summary>What each machine says to {placement.name}</summary>
+      <summary>Why each node refuses the pod</summary>
       <Facts of={Object.fromEntries(lines)} />
     </details>
   );

@@ -14,7 +14,7 @@ import { Findings } from "../parts/Findings";
 import { dotted, Section, Title } from "../parts/Layout";
 import { sum } from "../parts/plot";
 import { Empty, Loaded } from "../parts/States";
-import { tones } from "./Apps";
+import { Health } from "./Apps";
 import { Path } from "./Path";
 
 export function App({ id }: { id: string }) {
@@ -26,7 +26,7 @@ export function App({ id }: { id: string }) {
   );
   const services = detail.data?.services.map((hop) => `service/${namespace}/${hop.name}`) ?? [];
   const charts = useCharts(detail.data || detail.error ? [`app/${id}`, ...routes, ...services] : [], range());
-  const changes = useChanges({ app: id, type: notable.join(), limit: 200, ...selection.value?.query });
+  const changes = useChanges({ app: id, type: notable.join(), limit: 1000, ...selection.value?.query });
   const lines: Line[] = [
     { subject: `app/${id}`, metric: "cpu", limit: app?.cpu?.limit },
     { subject: `app/${id}`, metric: "memory", limit: app?.memory?.limit },
@@ -39,7 +39,7 @@ export function App({ id }: { id: string }) {
       <Title
         text={
           <>
-            {nameOf(id)} {app && <small class={`dot ${tones[app.health]}`}>{app.health}</small>}
+            {nameOf(id)} {app && <Health app={app} />}
           </>
         }
         below={dotted(

@@ -1,5 +1,5 @@
 import { useCharts } from "../api/history";
-import { apps, forbidden, type Item, kindOf, nameOf, namespaceOf, podsByApp, sorted } from "../api/live";
+import { apps, forbidden, type Item, kindOf, nameOf, namespaceOf, podsByApp, sorted, troubledApps } from "../api/live";
 import type { App } from "../api/wire";
 import { imageTag, matches } from "../format";
 import { parameter, toApp } from "../frame/route";
@@ -11,12 +11,17 @@ import { Empty, Forbidden } from "../parts/States";
 import { Table, usePages } from "../parts/Table";
 import { Ago } from "../parts/Text";
 
-export const tones = { healthy: "healthy", idle: "muted", progressing: "accent", degraded: "warning", down: "error" };
+const tones = { healthy: "healthy", idle: "muted", progressing: "accent", degraded: "warning", down: "error", "has a problem": "warning" };
+
+/** An app's pods may be healthy while its Service or its route is not. */
+const healthOf = ({ id, health }: Item<App>) => (health === "healthy" && troubledApps.value.has(id) ? "has a problem" : health);
+
+export const Health = ({ app }: { app: Item<App> }) => <small class={`dot ${tones[healthOf(app)]}`}>{healthOf(app)}</small>;
 
 export function Apps() {
   const all = sorted(apps);
-  const found = all.filter((app) => matches(parameter("filter"), [app.id, app.health, app.hosts, app.images].join(" ")));
-  const counts = [...Map.groupBy(all, (app) => app.health)].sort().map(([health, group]) => `${group.length} ${health}`);
+  const found = all.filter((app) => matches(parameter("filter"), [app.id, healthOf(app), app.hosts, app.images].join(" ")));
+  const counts = [...Map.groupBy(all, healthOf)].sort().map(([health, group]) => `${group.length} ${health.replace("has", "with")}`);
   return (
     <>
       <Title text="Apps" below={dotted(...counts)}>
@@ -67,7 +72,7 @@ export function AppTable({ apps }: { apps: Item<App>[] }) {
             cell: (app) => (
               <div class="row">
                 <Cells pods={podsByApp.value.get(app.id)} limit={8} />
-                {app.health !== "healthy" && <small class={tones[app.health]}>{app.health}</small>}
+                {healthOf(app) !== "healthy" && <small class={tones[healthOf(app)]}>{healthOf(app)}</small>}
               </div>
             ),
           },

@@ -1,5 +1,5 @@
 import { edits, hasHistory, notable, useChanges } from "../api/history";
-import { apps, cluster, forbidden, machines, nameOf, pods, podsByNode, problems, sites, sorted, viewer } from "../api/live";
+import { apps, cluster, forbidden, machines, nameOf, pods, podsByNode, problems, sites, sorted, troubledApps, viewer } from "../api/live";
 import { count } from "../format";
 import { namespace, to } from "../frame/route";
 import { Legend } from "../parts/Cells";
@@ -14,7 +14,7 @@ import { Problems } from "./Problems";
 import { verdict } from "./verdict";
 
 export function Home() {
-  const changes = useChanges({ namespace: namespace.value, type: notable.join(), limit: 5 });
+  const changes = useChanges({ namespace: namespace.value, type: notable.join(), limit: 100 });
   const lastEdits = useChanges({ namespace: namespace.value, type: edits.join(), limit: 100 }, problems.value.size > 0);
   const omitted = viewer.value?.podsOmitted;
   if (forbidden("apps") && forbidden("machines"))
@@ -49,7 +49,7 @@ export function Home() {
             </a>
           }
         >
-          <ChangeList query={changes} size={5} />
+          <ChangeList query={changes} size={5} brief />
         </Section>
       )}
     </>
@@ -57,10 +57,9 @@ export function Home() {
 }
 
 function Verdict() {
-  const troubled = new Set(sorted(problems).map((problem) => problem.app));
   const { tone, text, rest } = cluster.value?.hasLeader
     ? verdict({
-        apps: [...apps.value.values()].map(({ id, health }) => ({ name: nameOf(id), health, hasProblem: troubled.has(id) })),
+        apps: [...apps.value.values()].map(({ id, health }) => ({ name: nameOf(id), health, hasProblem: troubledApps.value.has(id) })),
         machines: sorted(machines),
         problems: sorted(problems),
       })

@@ -87,7 +87,7 @@ function Volumes() {
           { title: "Machine", class: "wide", cell: ({ node }) => node },
           { title: "Class", class: "wide muted", cell: (volume) => volume.class },
           { title: "State", class: "wide", cell: ({ phase, health }) => dotted(phase, health) },
-          { title: "Use", cell: ({ size }) => <Meter amount={size} unit={bytes} /> },
+          { title: "Use", cell: ({ size }) => <Meter amount={{ used: size.used, limit: size.limit ?? size.requested }} unit={bytes} /> },
         ]}
       />
       {more}

@@ -30,7 +30,7 @@ export function Problems({ problems, edits, omitted }: Props) {
     <section class="stack" aria-label="Problems">
       <ul class="card findings">
         {shown.map(([id, group]) => (
-          <Row key={id} id={id} group={group} edit={edits?.find((edit) => edit.app === id)} />
+          <Row key={id} id={id} group={group} edits={edits} />
         ))}
       </ul>
       {more || (!!omitted && <small>{count(omitted, "more problem")}: choose a namespace to see them.</small>)}
@@ -44,10 +44,15 @@ function address(id: string, app: string | undefined): string {
   return refOf(id) ? toObject(id) : to("/machines");
 }
 
-function Row({ id, group, edit }: { id: string; group: Item<Problem>[]; edit?: Change }) {
+function Row({ id, group, edits }: { id: string; group: Item<Problem>[]; edits?: Change[] }) {
   const first = group.find((problem) => id.endsWith(`/${problem.object}`) && problem.severity === group[0]?.severity) ?? group[0];
   if (!first) return null;
   const ref = first.app ? refOf(id) : undefined;
+  const culprit = first.chain?.at(-1) ?? first.object;
+  const elsewhere = !id.endsWith(`/${culprit}`) && !culprit.startsWith("pod/");
+  const edit = edits?.find(
+    ({ app, kind, namespace, name }) => app === id || (namespace === first.namespace && `${kind}/${name}` === culprit),
+  );
   const others = group.filter((problem) => problem !== first);
   return (
     <li data-row>
@@ -57,7 +62,12 @@ function Row({ id, group, edit }: { id: string; group: Item<Problem>[]; edit?: C
         <small>{dotted(first.object.includes("/") && kindOf(id), first.namespace)}</small>
       </div>
       <div class="cause">
-        <Cause cause={first.cause} next={first.next} command={first.app ? undefined : first.command} />
+        <Cause
+          chain={elsewhere ? [culprit] : undefined}
+          cause={first.cause}
+          next={first.next}
+          command={first.app ? undefined : first.command}
+        />
         {others.slice(0, 2).map((other) => (
           <small key={other.id}>
             {other.object}: {other.cause}
@@ -78,7 +88,7 @@ function Row({ id, group, edit }: { id: string; group: Item<Problem>[]; edit?: C
       </div>
       {ref && (
         <div class="row">
-          {podsByApp.value.get(id)?.some((pod) => pod.node) && <LogsButton of={ref} />}
+          {!elsewhere && podsByApp.value.get(id)?.some((pod) => pod.node) && <LogsButton of={ref} />}
           {edit?.type === "rollout" && <UndoButton of={ref} />}
         </div>
       )}

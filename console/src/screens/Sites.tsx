@@ -1,7 +1,7 @@
 import { hasHistory, latest, useCharts } from "../api/history";
 import { forbidden, type Item, nameOf, namespaceOf, now, sites, sorted } from "../api/live";
 import type { Charts, Site } from "../api/wire";
-import { count, date, day, duration, known, latency, matches, percent } from "../format";
+import { count, date, day, duration, known, matches, percent, quantile } from "../format";
 import { here, parameter, toApp, toObject } from "../frame/route";
 import { ChartRange, ChartRow, range, Sparkline } from "../parts/Chart";
 import { Command } from "../parts/Command";
@@ -73,7 +73,7 @@ function trafficColumns(kind: "site" | "route", charts: Charts | undefined): Col
   return [
     { title: "Requests", class: "number", cell: ({ id }) => <Sparkline charts={charts} subject={`${kind}/${id}`} metric="requests" /> },
     { title: "Errors", class: "number", cell: errors },
-    { title: "Latency (p95)", class: "number wide", cell: ({ id }) => known(latency, value(id, "p95")) },
+    { title: "Latency (p95)", class: "number wide", cell: ({ id }) => known(quantile, value(id, "p95")) },
   ];
 }
 
@@ -99,7 +99,7 @@ function Routes({ site }: { site: Item<Site> }) {
   return (
     <div class="stack">
       <div class="heading">
-        <span>
+        <span class="row">
           {site.url && <Outside url={site.url} />}{" "}
           <small>
             Certificate: <Certificate site={site} />

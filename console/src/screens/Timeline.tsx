@@ -36,7 +36,7 @@ export function Timeline() {
       {page && <Lanes page={page} changes={page.changes.filter(keep)} span={span} />}
       <Section title="Changes" beside={<Choice name="show" labels={{ "": "Notable", all: "With pods and Events" }} />}>
         <ChangeList query={query} size={50} keep={keep} />
-        {page?.gaps?.map(({ from, until, namespace, types, reason }) => (
+        {page?.gaps?.slice(-10).map(({ from, until, namespace, types, reason }) => (
           <small key={`${from}${namespace}${types}${reason}`}>
             Changes{namespace && ` in ${namespace}`} may be missing from {date(from)} to {date(until)}: {reason}
           </small>
@@ -65,9 +65,11 @@ function severityNow(lane: string): string | undefined {
 
 function Lanes({ page, changes, span }: { page: Changes; changes: Change[]; span: number }) {
   const to = selection.value?.to ?? now.value;
+
   const known = Date.parse((page.more && page.changes.at(-1)?.time) || page.begins);
   const from = Math.min(Math.max(selection.value?.from ?? to - span, known), to - 4 * minute);
   const x = (time: number) => Math.min(Math.max((time - from) / (to - from), 0), 1) * 100;
+  const between = (start: number, end: number) => ({ left: `${x(start)}%`, right: `${100 - x(end)}%` });
   const all = Map.groupBy(page.changes, laneOf);
   const [shown, more] = usePages([...Map.groupBy(changes, laneOf)], 24); // the lanes with the newest changes
   const bandsOf = (lane: string) =>
@@ -93,8 +95,14 @@ function Lanes({ page, changes, span }: { page: Changes; changes: Change[]; span
               </span>
               {/* The list below has the same links, for the keyboard and for screen readers. */}
               <div aria-hidden="true">
+                {page.gaps?.map(
+                  (gap) =>
+                    (!gap.namespace || gap.namespace === namespaceOf(lane)) && (
+                      <s key={JSON.stringify(gap)} title={gap.reason} style={between(Date.parse(gap.from), Date.parse(gap.until))} />
+                    ),
+                )}
                 {bandsOf(lane).map((band) => (
-                  <b key={band.from} class={band.severity} style={{ left: `${x(band.from)}%`, right: `${100 - x(band.to)}%` }} />
+                  <b key={band.from} class={band.severity} style={between(band.from, band.to)} />
                 ))}
                 {own
                   .filter(({ type, time }) => !type.endsWith("healthy") && Date.parse(time) >= from)

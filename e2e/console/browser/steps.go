@@ -7,7 +7,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
 	"github.com/holt-project/holt/e2e/harness"
 )
@@ -104,11 +106,26 @@ func (t *Tab) Drag(selector string) {
 }
 
 // Type presses the keys.
-func (t *Tab) Type(keys string) { t.do("type "+keys, chromedp.KeyEvent(keys)) }
+func (t *Tab) Type(keys string) { t.press(keys, 0) }
 
 // Control presses a key with Ctrl.
-func (t *Tab) Control(key string) {
-	t.do("Ctrl "+key, chromedp.KeyEvent(key, chromedp.KeyModifiers(chromedp.ModifierCtrl)))
+func (t *Tab) Control(key string) { t.press(key, int64(kb.ModifierCtrl)) }
+
+// press sends a character with its key, as a keyboard does. chromedp sends it separately, even if the page has handled the key.
+func (t *Tab) press(keys string, modifiers int64) {
+	t.step("type "+keys, func(ctx context.Context) (err error) {
+		for _, key := range keys {
+			events := kb.Encode(key)
+			down, up := *events[0], *events[len(events)-1]
+			if down.Modifiers |= modifiers; modifiers == 0 {
+				down.Text = events[1].Text
+			}
+			_, errDown := chromedp.Call(ctx, input.DispatchKeyEvent, down)
+			_, errUp := chromedp.Call(ctx, input.DispatchKeyEvent, up)
+			err = errors.Join(err, errDown, errUp)
+		}
+		return err
+	})
 }
 
 // Replace selects a text in the editor, and types another.
