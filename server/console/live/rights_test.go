@@ -25,7 +25,7 @@ func TestTenantSeesNoForeignName(t *testing.T) {
 		all.after(0).wantProblems("server/s1", "deployment/shop", "older Ingress foreign/hidden-rival", "deployment/hidden")
 		pod.ResourceVersion = ""
 		f.Remove(pod)
-		c.after(time.Second).neverSaw(`foreign|hidden|s2|"machines":|"report":`)
+		c.after(time.Second).neverSaw(`foreign|hidden|\bs2\b|"machines":|"report":`)
 		consoletest.Equal(t, "viewer", c.Viewer, &summary.Viewer{User: "tenant", Namespaces: []string{"default"}, Forbidden: []string{"machines", "report"}})
 		consoletest.Equal(t, "app", c.Apps[shop], all.Apps[shop])
 

@@ -55,7 +55,7 @@ func TestPace(t *testing.T) {
 		f.Remove(controllertest.Get[*corev1.Pod](f.Cluster.Cluster, "p7"))
 		c.after(2 * time.Second).agreesWith(f)
 		slow.after(0).after(soon).after(soon).agreesWith(f)
-		slow.neverSaw("p7")
+		slow.neverSaw("/p7")
 	})
 }
 

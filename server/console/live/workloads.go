@@ -69,7 +69,7 @@ func (r *run) pod(p *pass, key fsm.Key) time.Time {
 
 func (r *run) appSource() *source {
 	measured, routed := r.usage.changes(), r.hosts.changes()
-	return &source{resources: append(appResources(), nodes), patience: time.Second, compute: r.app, mark: func(p *pass) {
+	return &source{resources: append(appResources(), nodes), patience: 2 * time.Second, compute: r.app, mark: func(p *pass) {
 		if cmp.Or(p.complete, measured(), routed()) {
 			for _, k := range apps.Kinds {
 				for o := range p.View.List(k.Resource, "") {
