@@ -117,7 +117,7 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 	}
 	maps.Copy(extra, m.backups.Routes())
 	maps.Copy(extra, users.tokens.Documents(m.store.View))
-	hub, details := newScreens(cfg, m, site, reporter, diagnoses, users, c)
+	hub, details := newScreens(cfg, m, site, reporter, diagnoses.Repeated(), users, c)
 	return routes{extra, map[string]func(http.ResponseWriter, *http.Request, auth.User){
 		feed.Path:    sites.Stream(siteFeed),
 		plan.Path:    plans.Serve,

@@ -90,6 +90,16 @@ func (v visit) failedPod(pod *corev1.Pod) {
 	v.warn(joined("has failed", pod.Status.Reason, pod.Status.Message), adviceFor(failureAdvice, pod.Status.Reason), v.kubectl("describe"))
 }
 
+// placementAdvice is for a survey, which has only the scheduler's message.
+var placementAdvice = []advice{
+	{"Insufficient", "lower the pod's requests, or add a node"},
+	{"Too many pods", "remove pods, or add a node"},
+	{"unschedulable", "uncordon a node, or add a node"},
+	{"affinity", "correct the pod's selector or affinity, or label a node"},
+	{"taint", "give the pod a toleration, or remove the taint's cause"},
+	{"", "read the verdict of each node in the pod's diagnosis"},
+}
+
 func (v visit) unscheduled(pod *corev1.Pod) {
 	v.checked("claims", "the scheduler's filters")
 	before := len(v.d.Findings)
@@ -101,7 +111,10 @@ func (v visit) unscheduled(pod *corev1.Pod) {
 	case v.Live && v.Survey && condition.Reason == "" && v.Now.Sub(pod.CreationTimestamp.Time) < slowStart:
 		v.warn("no node yet", "wait for the scheduler", "")
 	case v.Survey: // the condition has the scheduler's last verdict
-		v.add(errorIf(condition.Reason == corev1.PodReasonUnschedulable), joined("no node", condition.Message), "ask the scheduler",
+		if v.Live {
+			condition.Message, _, _ = strings.Cut(condition.Message, " preemption:")
+		}
+		v.add(errorIf(condition.Reason == corev1.PodReasonUnschedulable), joined("no node", condition.Message), adviceFor(placementAdvice, condition.Message),
 			inNamespace("holt why pod/"+pod.Name, pod.Namespace))
 	case v.d.Placement == nil: // each call takes time in proportion to the cluster
 		v.placement(pod, scheduler.Explain(v.View, pod))

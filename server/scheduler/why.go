@@ -208,6 +208,9 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 	var help []string
 	lack := func(name corev1.ResourceName, want, free int64) {
 		if want > 0 && want > free {
+			if name == corev1.ResourceMemory {
+				free &^= 1<<20 - 1 // nodes count in Ki, which people cannot read
+			}
 			help = append(help, fmt.Sprintf("The pod asks for %s of %s and %s is free: ask for less, or free %s.",
 				quantity(name, want), name, quantity(name, max(0, free)), quantity(name, want-free)))
 		}
