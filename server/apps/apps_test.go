@@ -88,7 +88,7 @@ func TestHealthFollowsThePod(t *testing.T) {
 		{"spec: {schedulingGates: [{name: queue}]}", "waiting progressing"},
 		{placed("False", 60, running), "failing down"},
 		{placed("True", 0, running), "ready healthy"},
-		{restarted(20), "failing degraded, 50s ready healthy"},
+		{restarted(20), "failing down, 5s failing degraded, 50s ready healthy"},
 		{restarted(3600), "ready healthy"},
 		{"spec: {nodeName: lost}", "unknown down"},
 		{"spec: {nodeName: lost}, metadata: {deletionTimestamp: " + at(0) + "}", "ending down"},
