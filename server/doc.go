@@ -15,7 +15,8 @@
 //  5. The server becomes a member, catches up and waits for its vote (membership.Joiner). It updates its certificate
 //     (certificate.go), writes the kubeconfig and the join tokens (adminfiles.go), and reports ready.
 //  6. Scheduled backups, certificate renewal, the kubeconfig's updates and the election for the virtual IP start. The
-//     server follows the cluster's keys from now on (rotation.go).
+//     server follows the cluster's keys from now on (rotation.go), samples metrics (history.go), and opens the
+//     console's port (consoleport.go).
 //
 // From step 4 on the server may win an election. For each term it then writes the cluster's first objects, and runs the
 // leader's services (leader.go) and the controllers (controllers.go).

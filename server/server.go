@@ -112,9 +112,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
 	follower := newFollower(cfg, m, renewal)
 	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
-	recordChanges := serveChanges(cfg, m, users.authz, own)
-	sampleMetrics := newMetricsHistory(cfg, m, users.authz, own)
-	own.addLogs(cfg, m, users, c)
+	recordChanges, sampleMetrics := newHistory(cfg, m, users.authz, c.agents, own)
 	consolePort := newConsolePort(cfg, m, users, own)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {

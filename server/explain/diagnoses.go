@@ -46,17 +46,11 @@ func NewDiagnoses(state raftlog.State, cfg diagnosis.Config, authz admission.Aut
 
 // Serve answers the request of an authenticated user.
 func (h *Diagnoses) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
-	if r.Method != http.MethodGet {
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other examinations are under way: try again in a moment")
+	if !ok {
 		return
 	}
-	seat, err := h.gate.Enter(r.Context(), user.Name)
-	if err != nil {
-		w.Header().Set("Retry-After", "1")
-		admin.WriteStatus(w, http.StatusTooManyRequests, "other examinations are under way: try again in a moment")
-		return
-	}
-	defer seat.Leave()
+	defer leave()
 	code, answer := h.answer(r, user)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(requestTimeout)) // fails only on a closed connection
 	admin.WriteJSON(w, code, answer)

@@ -54,20 +54,17 @@ func New(cfg Config) *Handler { return &Handler{cfg, fairness.New(limits)} }
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 	key, valid := apps.Parse(r.URL.Query().Get("id"))
 	switch may := rights.Of(r.Context(), h.cfg.Authz, user); {
-	case r.Method != http.MethodGet:
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
 	case !valid:
 		admin.WriteStatus(w, http.StatusBadRequest, "give the parameter id as NAMESPACE/KIND/NAME, such as default/deployment/shop")
 	case !may("get", key):
 		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("the user %q may not get %s in %s: ask for the role view there",
 			user.Name, diagnosis.Label(key), key.Namespace))
 	default:
-		seat, err := h.gate.Enter(r.Context(), user.Name)
-		if err != nil {
-			admin.WriteStatus(w, http.StatusTooManyRequests, "other apps are being examined: try again in a moment")
+		leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other apps are being examined: try again in a moment")
+		if !ok {
 			return
 		}
-		defer seat.Leave()
+		defer leave()
 		h.answer(r.Context(), w, key, may)
 	}
 }

@@ -75,21 +75,16 @@ func New(cfg Config) *Hub { return &Hub{cfg: cfg, gate: fairness.New(limits)} }
 
 // Serve answers the request of an authenticated user.
 func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
-	if r.Method != http.MethodGet {
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
-		return
-	}
 	namespace := r.URL.Query().Get("namespace")
 	if namespace != "" && len(validation.IsDNS1123Label(namespace)) > 0 {
 		admin.WriteStatus(w, http.StatusBadRequest, "the parameter namespace is invalid: name one namespace, or leave it out")
 		return
 	}
-	seat, err := h.gate.Enter(r.Context(), user.Name)
-	if err != nil {
-		admin.WriteStatus(w, http.StatusTooManyRequests, "too many consoles are open on this server: close some, or use another server")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many consoles are open on this server: close some, or use another server")
+	if !ok {
 		return
 	}
-	defer seat.Leave()
+	defer leave()
 	jsonstream.Serve(w, r, func(ctx context.Context, send jsonstream.Send) {
 		running := h.join()
 		defer h.leave()

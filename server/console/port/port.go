@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/console/login"
 	"github.com/holt-project/holt/server/listener"
@@ -21,6 +22,9 @@ import (
 
 // retry is the pause before a busy port is tried again.
 const retry = 5 * time.Second
+
+// pause keeps writes of other ConfigMaps from waking the port each time.
+const pause = 250 * time.Millisecond
 
 var (
 	errOff    = errors.New("this server runs with --console-port=0: remove that flag, or run holt console without --link")
@@ -60,7 +64,7 @@ func (p *Port) Run(ctx context.Context, api http.Handler) {
 	p.setHandler(newGate(p.cfg, api))
 	defer p.setHandler(nil)
 	close(p.started)
-	for logged := ""; ctx.Err() == nil; {
+	for logged := ""; ctx.Err() == nil; sleep.For(ctx, pause) {
 		revision, wait := p.cfg.Store.View().Revision(), time.Hour
 		err := p.reconcile()
 		if err != nil && !errors.Is(err, errClosed) && !errors.Is(err, errOff) {

@@ -46,6 +46,7 @@ func (b *batch) record() {
 	for _, e := range all {
 		b.event(e)
 	}
+	b.serverHealth()
 	if !b.checkDue.IsZero() && !b.now.Before(later(b.checkDue, b.checkAllowed)) {
 		b.checkHealth()
 	}

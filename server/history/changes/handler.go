@@ -23,8 +23,6 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	q, err := parseQuery(r.URL.RawQuery, h.cfg.Kinds)
 	s := &search{query: q, may: rights.Of(r.Context(), h.cfg.Authz, user), named: q.object()}
 	switch {
-	case r.Method != http.MethodGet:
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
 	case h.cfg.Off:
 		admin.WriteStatus(w, http.StatusNotFound, "the history is off on this server: start it without --history=false")
 	case err != nil:
@@ -32,21 +30,20 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	case s.named.Name != "" && !s.may("get", s.named) && !s.mayList(s.named.Resource, stream{Namespace: s.named.Namespace}):
 		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("the history of %s needs the right to get it, which the user %q lacks", s.named, user.Name))
 	default:
-		h.answer(r.Context(), w, user, s)
+		h.answer(w, r, user, s)
 	}
 }
 
-func (h *History) answer(ctx context.Context, w http.ResponseWriter, user auth.User, s *search) {
-	seat, err := h.gate.Enter(ctx, user.Name)
-	if err != nil {
-		w.Header().Set("Retry-After", "1")
-		admin.WriteStatus(w, http.StatusTooManyRequests, "other queries of the history are under way: try again in a moment")
+func (h *History) answer(w http.ResponseWriter, r *http.Request, user auth.User, s *search) {
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other queries of the history are under way: try again in a moment")
+	if !ok {
 		return
 	}
-	defer seat.Leave()
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer leave()
+	ctx, cancel := context.WithTimeout(r.Context(), queryTimeout)
 	defer cancel()
 	var page Page
+	var err error
 	select {
 	case <-h.journal.loaded:
 		s.view = h.cfg.Store.View()

@@ -41,6 +41,7 @@ type server struct {
 	history *changes.History
 	stop    func()
 	cutOff  atomic.Bool
+	servers atomic.Pointer[map[string]bool]
 	log     bytes.Buffer
 }
 
@@ -60,6 +61,8 @@ func newServer(t *testing.T) *server {
 	s := &server{Cluster: ct.New(t), t: t}
 	s.cfg = changes.Config{Dir: filepath.Join(t.TempDir(), "changes"), ClusterID: "one", Keys: encryption.NewHolder(ring),
 		Kinds: s.Kinds, Store: s.Store, Cluster: s, Authz: s, Log: slog.New(slog.NewTextHandler(&s.log, nil))}
+	s.servers.Store(&map[string]bool{})
+	s.cfg.Servers = func() map[string]bool { return *s.servers.Load() }
 	return s
 }
 

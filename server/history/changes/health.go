@@ -136,14 +136,15 @@ func (b *batch) healthRecord(o *fsm.Object, severity Severity, summary string) r
 	return r
 }
 
-// closeIfGone ends the fault of a node or an app that no longer exists.
+// closeIfGone ends the fault of a machine or an app that no longer exists.
 func (b *batch) closeIfGone(of subject) {
 	key, kind := fsm.Key{Resource: nodes, Name: of.node}, "node"
 	if app, ok := apps.Parse(of.app); ok {
 		key, kind = app, strings.Split(of.app, "/")[1]
 	}
 	uid, _ := namespaceUID(b.view, key.Namespace)
-	if o, exists := b.view.Get(key); exists && uid == of.uid && b.appOf(o) == of.app {
+	_, isServer := b.servers[of.node]
+	if o, exists := b.view.Get(key); isServer || exists && uid == of.uid && b.appOf(o) == of.app {
 		return
 	}
 	b.add(stream{key.Namespace, of.uid, failures}, &record{revision: b.view.Revision(), part: of.app + of.node, Change: Change{Type: Healthy,

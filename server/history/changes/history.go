@@ -32,8 +32,10 @@ type Config struct {
 	Kinds     *kinds.Registry
 	Store     *fsm.Store
 	Cluster   Cluster
-	Authz     auth.Rules
-	Log       *slog.Logger
+	// Servers tells which members of Raft answer in gossip.
+	Servers func() map[string]bool
+	Authz   auth.Rules
+	Log     *slog.Logger
 }
 
 // History records the changes that one server sees, and serves Path.

@@ -41,6 +41,8 @@ type recorder struct {
 	resources []string
 	budget    budget
 	departed  departed
+	// servers has the time from which each server's silence counts.
+	servers map[string]time.Time
 	// revision and seen are those of progress.
 	revision uint64
 	seen     time.Time

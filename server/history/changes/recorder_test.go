@@ -101,6 +101,19 @@ func TestALostMachine(t *testing.T) {
 	})
 }
 
+func TestALostServerWithoutAnAgent(t *testing.T) {
+	withServer(t, func(_ *testing.T, s *server) {
+		for _, alive := range []bool{false, true, false, true, false} { // at first it is still joining
+			s.servers.Store(&map[string]bool{"s2": alive})
+			s.pass(5 * time.Second)
+		}
+		s.restart()
+		s.servers.Store(&map[string]bool{})
+		s.pass(5 * time.Second)
+		s.expect(admin, "node=s2", "error unhealthy s2: lost", "healthy s2: answers again", "error unhealthy s2: lost", "healthy s2: no longer exists")
+	})
+}
+
 func TestSecretsShowOnlyTheirKeys(t *testing.T) {
 	withServer(t, func(t *testing.T, s *server) {
 		for _, value := range []string{"hunter1", "hunter2"} {

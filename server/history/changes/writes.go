@@ -157,9 +157,10 @@ var routineAnnotations = []string{corev1.LastAppliedConfigAnnotation, "deploymen
 
 func annotationsOf(v fsm.Value) map[string]string {
 	_, isNode := v.(*corev1.Node)
+	_, isVolume := v.(*corev1.PersistentVolume)
 	kept := maps.Clone(v.GetAnnotations())
 	maps.DeleteFunc(kept, func(key, _ string) bool {
-		return isNode && strings.Contains(key, "holt.dev/") || // the agent's reports
+		return (isNode || isVolume) && strings.Contains(key, "holt.dev/") || // the agent's reports
 			slices.ContainsFunc(routineAnnotations, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 	})
 	return kept

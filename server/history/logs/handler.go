@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -43,21 +42,18 @@ func New(cfg Config) *Handler {
 
 // Serve answers the request of an authenticated user.
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
-	if r.Method != http.MethodGet {
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
-		return
-	}
 	q, err := parseQuery(r.URL.Query())
 	if err != nil {
 		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	leave, ok := enter(w, r, h.streams, user)
+	const busy = "too many logs are open: close some, or try again in a moment"
+	leave, ok := admin.SeatOfGet(w, r, h.streams, user.Name, busy)
 	if !ok {
 		return
 	}
 	defer leave()
-	backlogSent, ok := enter(w, r, h.backlogs, user)
+	backlogSent, ok := admin.SeatOfGet(w, r, h.backlogs, user.Name, busy)
 	if !ok {
 		return
 	}
@@ -74,15 +70,4 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	default:
 		jsonstream.Serve(w, r, func(ctx context.Context, send jsonstream.Send) { s.run(ctx, send, backlogSent) })
 	}
-}
-
-// enter takes a seat, or refuses the request. leave may be called again.
-func enter(w http.ResponseWriter, r *http.Request, gate *fairness.Gate, user auth.User) (leave func(), ok bool) {
-	seat, err := gate.Enter(r.Context(), user.Name)
-	if err != nil {
-		w.Header().Set("Retry-After", "1")
-		admin.WriteStatus(w, http.StatusTooManyRequests, "too many logs are open: close some, or try again in a moment")
-		return nil, false
-	}
-	return sync.OnceFunc(seat.Leave), true
 }

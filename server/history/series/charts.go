@@ -60,13 +60,8 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 func (h *History) admit(w http.ResponseWriter, r *http.Request, user auth.User, serve func()) {
 	if h.cfg.Off {
 		admin.WriteStatus(w, http.StatusNotFound, "this server keeps no history of metrics; start it without --history=false")
-	} else if r.Method != http.MethodGet {
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
-	} else if seat, err := h.gate.Enter(r.Context(), user.Name); err != nil {
-		w.Header().Set("Retry-After", "1")
-		admin.WriteStatus(w, http.StatusTooManyRequests, "other queries of metrics are under way: try again in a moment")
-	} else {
-		defer seat.Leave()
+	} else if leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other queries of metrics are under way: try again in a moment"); ok {
+		defer leave()
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(requestTimeout)) // fails only on a closed connection
 		serve()
 	}

@@ -1,0 +1,52 @@
+package server
+
+import (
+	"crypto/tls"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/history/changes"
+	"github.com/holt-project/holt/server/history/logs"
+	"github.com/holt-project/holt/server/history/series"
+	"github.com/holt-project/holt/server/peers"
+)
+
+// newHistory adds the history's routes to own, and returns the services that record changes and sample metrics.
+func newHistory(cfg *Config, m *member, authz auth.Rules, agents *peers.Agents, own routes) (record, sample service) {
+	past, metrics := newChanges(cfg, m, authz), newSeries(cfg, m, authz)
+	own.streams[changes.Path], own.streams[series.Path], own.streams[series.CopyPath] = past.Serve, metrics.Serve, metrics.ServeCopy
+	own.streams[logs.Path] = logs.New(logs.Config{Store: m.store, Linearize: m.state().Linearize, Authz: authz,
+		Agent: agents.Agent, NoHistory: cfg.NoHistory}).Serve
+	return past.Run, metrics.Run
+}
+
+func newChanges(cfg *Config, m *member, authz auth.Rules) *changes.History {
+	servers := func() map[string]bool {
+		all, alive := map[string]bool{}, peers.ServerAlive(m.gossip)
+		for _, s := range m.raft.Members() {
+			all[s.Name] = s.Name == cfg.Name || alive(s.Name)
+		}
+		return all
+	}
+	return changes.New(changes.Config{Dir: cfg.path("history/changes"), Off: cfg.NoHistory, ClusterID: m.clusterID,
+		Keys: m.keys, Kinds: m.kinds, Store: m.store, Cluster: m.raft, Servers: servers, Authz: authz, Log: cfg.Log})
+}
+
+func newSeries(cfg *Config, m *member, authz auth.Rules) *series.History {
+	others := func() []string {
+		return peers.ServerURLs(slices.DeleteFunc(slices.Clone(m.raft.Members()), func(s consensus.Member) bool { return s.Name == cfg.Name }))
+	}
+	return series.New(series.Config{Off: cfg.NoHistory, File: cfg.path("history/metrics"), Keys: m.keys.Ring, View: m.store.View,
+		Authz: authz, Agents: &peers.Agents{Transport: client.Follow(m.identity.PeerTLS, withoutIdleConnections)},
+		Peers: others, Transport: client.Follow(m.identity.ClientTLS, withoutIdleConnections), Now: time.Now, Log: cfg.Log})
+}
+
+func withoutIdleConnections(config *tls.Config) *http.Transport {
+	t := client.NewTransport(config, 2*time.Second)
+	t.DisableKeepAlives = true
+	return t
+}
