@@ -2,7 +2,7 @@ package e2e
 
 import "testing"
 
-// TestLogsPage types the commands of docs/operate/logs.md.
+// TestLogsPage types the commands of docs/operate/logs.md and history.md.
 func TestLogsPage(t *testing.T) {
 	alone(t)
 	c := sharedCluster(t)
@@ -12,6 +12,9 @@ func TestLogsPage(t *testing.T) {
 	page.typeLine(`cp "$KUBECONFIG" config; KUBECONFIG=$PWD/config; kubectl config set-context --current --namespace logs`)
 	page.typeSection("The logs of a workload", "/whoami] listening on", "Z listening on")
 	page.typeSection("The logs of a deleted pod", "\nasked to end")
+	history := openPage(t, c, "operate/history.md")
+	history.dir = page.dir
+	history.typeSection("Changes and Events", "deployment/whoami  created with image whoami:1", "logs/service/whoami", `"type": "event"`)
 	for _, check := range []string{
 		`kubectl logs $pod 2>&1 | grep NotFound`,
 		`holt tail never 2>&1 | grep 'no log of a deleted pod'`,

@@ -17,7 +17,7 @@ type threat struct {
 	// check tries all that the attacker cannot do. Each attempt has a control: the same request works for a user who may.
 	// The checks run side by side on one cluster, and must leave it whole.
 	check func(*threatCluster, *testing.T)
-	// proofs name other tests of this package, or scripts such as testdata/own/keys.txtar.
+	// proofs name other tests of this package, or files such as testdata/own/keys.txtar.
 	proofs []string
 }
 
@@ -32,6 +32,7 @@ var threats = []threat{
 	{attacker: "a flaw in the HTTP or TLS code of sites", proofs: []string{"TestSiteProcess"}},
 	{attacker: "any role, also cluster-admin", check: (*threatCluster).anyRole},
 	{attacker: "any login", check: (*threatCluster).anyLogin},
+	{attacker: "a web page that a user of the console visits", proofs: []string{"console/safety_test.go"}},
 	{attacker: "a token with nodes/metrics or nodes/stats", check: (*threatCluster).tokenOfAScraper},
 	{attacker: "control of an OIDC issuer", check: (*threatCluster).controlOfAnIssuer},
 	{attacker: "root on a node", check: (*threatCluster).rootOnANode},

@@ -52,6 +52,9 @@ func TestUpgradeCommand(t *testing.T) {
 	u.underLoad(programs.Holt, old)
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
 	u.checkRights()
+	console := openPage(t, c, "operate/console-access.md")
+	console.typeLine("holt console --link 2>&1 | grep 'port is closed'")
+	console.typeSection("Open or close port 6444", "created", "deleted")
 
 	// The release's command knows no signatures. The release's binary accepts the settings of a machine with a key.
 	signer.WriteKey(t, c.Local.UpgradeKeyFile("server-2"))

@@ -41,7 +41,7 @@ func newScreens(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 		Webhooks:           c.services,
 		Log:                cfg.Log,
 	})
-	return hub, detail.New(detail.Config{Store: m.store, Kinds: m.kinds, Authz: users.authz, Diagnoses: diagnoses, Listeners: listeners, Usage: hub.Usage})
+	return hub, detail.New(detail.Config{Store: m.store, Kinds: m.kinds, Authz: users.authz, Diagnoses: diagnoses, Listeners: listeners})
 }
 
 func liveMembers(m *member) (all []live.Member) {

@@ -67,9 +67,12 @@ func (s scene) open(path string) *browser.Tab {
 func (s scene) holt(args ...string) string {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), s.Programs().Holt, args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "KUBECONFIG="+s.Local.Kubeconfig()), s.t.Output()
+	var stderr strings.Builder
+	cmd.Env, cmd.Stderr = append(os.Environ(), "KUBECONFIG="+s.Local.Kubeconfig()), &stderr
 	out, err := cmd.Output()
-	testkit.Must(s.t, err)
+	if err != nil {
+		s.t.Fatalf("holt %s: %v: %s", args, err, &stderr)
+	}
 	return strings.TrimSpace(string(out))
 }
 

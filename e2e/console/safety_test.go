@@ -29,10 +29,17 @@ func aLinkLogsInOnce(s scene) {
 	second.Type(" " + token + " \r")
 	second.See(".machine", "server-1")
 
-	tab.Click("[aria-label=Account]", "")
+	second.Load("/apps/shop/deployment/search")
+	second.Click("button", "Edit")
+	second.Replace("replicas: 1", "replicas: 7")
+	tab.Click(".account", "")
 	tab.Click("button", "Log out")
 	tab.See("h1", "Log in")
 	second.See(".login [role=alert]", "expired")
+	_, code, _ := strings.Cut(s.holt("console", "--link"), "#")
+	second.Until(fmt.Sprintf("location.hash = %q", code))
+	second.Click("button", "Edit")
+	second.See(".cm-editor", "replicas: 7")
 }
 
 // The other page even knows the token.
@@ -43,7 +50,7 @@ func anotherOriginGetsNothing(s scene) {
 		tab.See(".machine", "server-1")
 		attempts := fmt.Sprintf(`((origin, token) => Promise.allSettled([
 			fetch(origin + "/api/v1/nodes", {headers: {Authorization: "Bearer " + token}}),
-			fetch(origin + "/assets/icon.svg", {mode: "no-cors"}).then(r => r.text()).then(text => text || Promise.reject()),
+			fetch(origin + "/assets/icon.svg", {mode: "no-cors"}),
 			...["/holt/v1/console/live", "/api/v1/nodes?watch=true"].map(path => new Promise((onmessage, onerror) => Object.assign(
 				new WebSocket(origin.replace("http", "ws") + path, ["json.holt.dev", "base64url.bearer.authorization.k8s.io." + btoa(token).replaceAll("=", "")]),
 				{onmessage, onerror}))),
@@ -74,8 +81,11 @@ func aLimitedUserSeesNoForeignName(s scene) {
 		if found := foreign.FindString(browser.Eval[string](tab, "document.body.outerHTML")); found != "" {
 			s.t.Errorf("%s shows %s", path, found)
 		}
-		tab.Miss("button", "Scale|Edit|Delete|Shell")
 	}
+	tab.Load("/apps/blog/deployment/blog")
+	tab.See(".title", "Logs$")
+	tab.Until(`performance.getEntriesByType("resource").filter(e => e.name.includes("accessreviews")).length >= 5`)
+	tab.Miss("button", "Scale|Edit|Delete|Shell")
 	// The server must filter, and not only the page.
 	for path, has := range map[string]string{"console/live": "blog.example.com", "history/changes?limit=2000&fields=true": "blgo",
 		"history/changes?node=server-3": "changes", "history/metrics?subject=app/shop/deployment/checkout&subject=app/blog/deployment/blog": "memory"} {

@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
-import { request } from "../api/client";
+import { codeOf, json, request } from "../api/client";
 import { kubectl, pathOf, type Ref } from "../api/kinds";
+import { useQuery } from "../api/query";
 import { go, here, parameter } from "../frame/route";
 import { Confirm } from "./Confirm";
 
@@ -17,12 +18,21 @@ const losses = new Map([
 export function Delete({ of }: { of: Ref }) {
   const loss = losses.get(of.kind.id);
   const [typed, setTyped] = useState("");
+  // The UID spares an object that takes the name while this dialog is open. A user may lack the right to read it.
+  const accept = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io, application/json";
+  const { data, error } = useQuery(pathOf(of), (signal) => json<{ metadata: { uid: string } }>(pathOf(of), { accept, signal }));
   const run = async () => {
-    await request(pathOf(of), { method: "DELETE", body: { propagationPolicy: "Background" } });
+    await request(pathOf(of), { method: "DELETE", body: { propagationPolicy: "Background", preconditions: { uid: data?.metadata.uid } } });
     if (parameter("object")) go(here({ object: "" }));
   };
   return (
-    <Confirm verb="Delete" of={of} command={kubectl("delete", of)} danger run={(!loss || typed.trim() === of.name) && run}>
+    <Confirm
+      verb="Delete"
+      of={of}
+      command={kubectl("delete", of)}
+      danger
+      run={(!!data || codeOf(error) > 0) && (!loss || typed.trim() === of.name) && run}
+    >
       <p>{loss ?? "This also deletes the objects that it owns."} A deletion cannot be undone.</p>
       {loss && (
         <label>

@@ -5,30 +5,50 @@ import { useQuery } from "../api/query";
 import type { Plan, PlanRequest } from "../api/wire";
 import { closeDialog } from "../parts/Dialog";
 import { Empty, Loaded } from "../parts/States";
-import { Confirm } from "./Confirm";
+import { Confirm, sameFields } from "./Confirm";
+import { draftOf } from "./draft";
 import { PlanView } from "./PlanView";
 
 /** Edits as kubectl edit does. Only a text whose plan is on the screen can be applied. */
 export function Edit({ of }: { of: Ref }) {
-  const query = useQuery(idOf(of), (signal) => Promise.all([readYAML(of, signal), import("./codemirror.js")]));
+  const [draft] = useState(() => draftOf(of));
+  const query = useQuery(idOf(of), (signal) => Promise.all([draft.saved?.before ?? readYAML(of, signal), import("./codemirror.js")]));
   const [before = "", editor] = query.data ?? [];
-  const [after = before, setAfter] = useState<string>();
+  const [after = before, setAfter] = useState(draft.saved?.after);
   const [planned, setPlanned] = useState<{ text: string; plan: Plan }>();
   const parent = useRef<HTMLDivElement>(null);
-  useEffect(() => (parent.current ? editor?.mount(parent.current, before, setAfter) : undefined), [editor, before]);
-  const edited = after !== before;
+  useEffect(() => {
+    if (!parent.current) return;
+    return editor?.mount(parent.current, draft.saved?.after ?? before, (text) => {
+      setAfter(text);
+      draft.save({ before, after: text });
+    });
+  }, [editor, before, draft]);
+  const edited = !!editor && after !== before;
   useEffect(() => {
     const ask = (event: Event) => edited && event.preventDefault();
     addEventListener("beforeunload", ask);
     return () => removeEventListener("beforeunload", ask);
   }, [edited]);
 
-  const current = planned?.text === after;
-  const change = current ? planned.plan.objects[0]?.patch : undefined;
-  const plan = async (signal: AbortSignal) => {
+  const seen = planned?.text === after ? planned.plan.objects[0] : undefined;
+  const plan = async () => {
     const body: PlanRequest = { objects: [], namespace: of.namespace, edit: { before, after } };
-    setPlanned({ text: after, plan: await json<Plan>("/holt/v1/plan", { body, signal }) });
-    return "open";
+    const answer = await json<Plan>("/holt/v1/plan", { body });
+    setPlanned({ text: after, plan: answer });
+    return answer.objects[0];
+  };
+  // A patch replaces some lists as a whole, and so could erase what somebody has added since the plan.
+  const apply = async () => {
+    const object = await plan();
+    if (!object?.patch || !sameFields(object, seen)) throw new Error("The object has changed, so nothing was applied. Read the new plan.");
+    await patch(pathOf(of), object.patch.body, object.patch.type);
+    draft.drop();
+  };
+  const close = () => {
+    if (edited && !confirm("Discard your edit?")) return;
+    draft.drop();
+    closeDialog();
   };
   return (
     <Confirm
@@ -36,9 +56,10 @@ export function Edit({ of }: { of: Ref }) {
       of={of}
       shape="large"
       command={kubectl("edit", of)}
-      button={change ? "Apply" : "Plan"}
-      run={edited && (change ? () => patch(pathOf(of), change.body, change.type) : plan)}
-      onClose={() => (!edited || confirm("Discard your edit?")) && closeDialog()}
+      button="Apply"
+      plan={edited && plan}
+      run={seen?.patch && apply}
+      onClose={close}
     >
       <Loaded query={query} height={400}>
         {() => (
@@ -46,7 +67,8 @@ export function Edit({ of }: { of: Ref }) {
             <div class="card" ref={parent} />
             {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll a long plan */}
             <section class="stack" aria-label="Plan" aria-live="polite" tabIndex={0}>
-              {planned && !current && <small class="warning">The text has changed since this plan.</small>}
+              {draft.saved && !planned && <small class="warning">This is your unfinished edit. Cancel discards it.</small>}
+              {planned && planned.text !== after && <small class="warning">The text has changed since this plan.</small>}
               {planned ? (
                 <PlanView plan={planned.plan} />
               ) : (

@@ -26,13 +26,14 @@ export function Drain({ of }: { of: Ref }) {
   const needed = risks(query.data ?? []);
   const run = async (signal: AbortSignal) => {
     await cordon(of, true);
-    await drain(of.name, flags, signal, setProgress).finally(() => setProgress(undefined));
+    await drain(of.name, query.data ?? [], signal, setProgress).finally(() => setProgress(undefined));
   };
   return (
     <Confirm
       verb="Drain"
       of={of}
       danger
+      stoppable
       command={commandLine("kubectl", "drain", of.name, "--ignore-daemonsets", ...flags)}
       run={query.data && needed.every(({ flag }) => flags.includes(flag)) && run}
     >

@@ -6,8 +6,8 @@ import { useQuery } from "../api/query";
 import { date, imageTag } from "../format";
 import { Diff } from "../parts/Diff";
 import { dotted } from "../parts/Layout";
-import { Loaded } from "../parts/States";
-import { Confirm } from "./Confirm";
+import { Forbidden, Loaded } from "../parts/States";
+import { Confirm, sameFields } from "./Confirm";
 
 export function Scale({ of }: { of: Ref }) {
   const path = `${pathOf(of)}/scale`;
@@ -47,19 +47,28 @@ export function Restart({ of }: { of: Ref }) {
 }
 
 export function Undo({ of, app }: { of: Ref; app: string }) {
-  const query = useQuery(app, async (signal) => (await readDetail(app, signal)).revisions.filter((revision) => !revision.current));
+  const query = useQuery(app, (signal) => readDetail(app, signal));
+  const revisions = query.data?.revisions.filter((revision) => !revision.current) ?? [];
+  const hidden = query.data?.omitted?.find((resource) => resource === "replicasets" || resource === "controllerrevisions");
   const [index, choose] = useState(0);
-  const chosen = query.data?.[index];
+  const chosen = revisions[index];
+  const run = async () => {
+    const fresh = (await readDetail(app)).revisions.find(({ number }) => number === chosen?.number);
+    if (!fresh || !sameFields(fresh, chosen)) throw new Error("Another rollout has begun, so nothing was undone. Open this dialog again.");
+    await rollOut(of, fresh.patch, fresh.patchType);
+  };
   return (
     <Confirm
       verb="Undo"
       of={of}
       command={kubectl("rollout undo", of, ...(chosen ? [`--to-revision=${chosen.number}`] : []))}
-      run={chosen && (() => rollOut(of, chosen.patch, chosen.patchType))}
+      run={chosen && run}
     >
       <Loaded query={query}>
-        {(revisions) =>
-          revisions.length ? (
+        {() =>
+          hidden ? (
+            <Forbidden resource={hidden} />
+          ) : revisions.length ? (
             <>
               <label>
                 Roll back to

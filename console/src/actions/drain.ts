@@ -52,9 +52,10 @@ async function evict({ metadata: { name, namespace, uid, deletionTimestamp } }: 
 }
 
 /** Evicts the pods that the node has at the start. A later pod tolerates the cordon, and would come back for ever. */
-export async function drain(node: string, accepted: Flag[], signal: AbortSignal, progress: (lines: string[]) => void) {
+export async function drain(node: string, seen: Pod[], signal: AbortSignal, progress: (lines: string[]) => void) {
   let pods = await podsToEvict(node, signal);
-  if (risks(pods).some(({ flag }) => !accepted.includes(flag))) throw new Error("The node has new pods. Open this dialog again.");
+  if (risks(pods.filter((pod) => !seen.some(({ metadata }) => metadata.uid === pod.metadata.uid))).length)
+    throw new Error("The node has new pods. Open this dialog again.");
   const first = new Set(pods.map((pod) => pod.metadata.uid));
   while (pods.length) {
     progress(await Promise.all(pods.map((pod) => evict(pod, signal))));

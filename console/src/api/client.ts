@@ -1,11 +1,14 @@
 // Requests and streams, with the login's token.
 import { effect, signal } from "@preact/signals";
 
+const stored = () => localStorage.getItem("token") ?? "";
+
 /** localStorage belongs to one port. A cookie would also reach the pods that serve on the same address. */
-export const token = signal(localStorage.getItem("token") ?? "");
+export const token = signal(stored());
 effect(() => localStorage.setItem("token", token.value));
+// A tab follows another tab's logout. It follows a login only if it has none, so its shells and edits go on.
 addEventListener("storage", () => {
-  token.value = localStorage.getItem("token") ?? "";
+  if (!token.value || !stored()) token.value = stored();
 });
 
 /** Why the user sees the login screen. */
@@ -42,15 +45,15 @@ export async function request(path: string, { method, body, type, accept, signal
     method: method ?? (body === undefined ? "GET" : "POST"),
     body: typeof body === "string" ? body : JSON.stringify(body),
     headers,
-    signal,
+    signal: signal ?? AbortSignal.timeout(70_000), // the server gives up after a minute
     credentials: "omit",
   }).catch(() => {
-    throw new Error("The server does not answer. Check the connection, and try again.");
+    throw new Error(method ? "The server does not answer. Check whether the change was made." : "The server does not answer.");
   });
   if (response.ok) return response;
   if (response.status === 401 && sent === token.peek() && !path.startsWith("/login/")) {
     loginProblem.value = "The login has expired, or is not valid.";
-    token.value = "";
+    token.value = stored() === sent ? "" : stored();
   }
   throw new Refusal(response.status, statusMessage(await response.text()) || `The server answered ${response.status}.`);
 }
@@ -102,6 +105,8 @@ export function follow<T>(path: string, follower: Follower<T>): () => void {
   let timer = 0;
   let failures = 0;
   let stopped = false;
+  let silence = follower.silence;
+  let lastSilence = Number.NEGATIVE_INFINITY;
   const after = (ms: number, run: () => void) => {
     clearTimeout(timer);
     timer = window.setTimeout(run, ms);
@@ -116,7 +121,13 @@ export function follow<T>(path: string, follower: Follower<T>): () => void {
     const error = failures++ ? await whyClosed(path) : undefined;
     if (stopped) return;
     follower.lost(error);
-    after(Math.min(failures * 250, 5000), connect);
+    after([400, 403, 404].includes(codeOf(error)) ? 30_000 : Math.min(failures * 250, 5000), connect);
+  };
+  // On a slow link a large message looks like silence. Then the wait doubles, or the page would load everything again and again.
+  const silent = () => {
+    silence = performance.now() - lastSilence < 120_000 ? Math.min(2 * silence, 60_000) : follower.silence;
+    lastSilence = performance.now();
+    retry();
   };
   const connect = () => {
     let first = true;
@@ -125,7 +136,7 @@ export function follow<T>(path: string, follower: Follower<T>): () => void {
     socket.onclose = (event) => (follower.finite && event.code === 1000 ? close() : retry());
     socket.onmessage = (event) => {
       failures = 0;
-      after(follower.silence, retry);
+      after(silence, silent);
       follower.message(JSON.parse(event.data), first);
       first = false;
     };

@@ -54,8 +54,9 @@ function apply(update: Update) {
   merge(volumes, update.volumes, update.reset);
 }
 
-export const followCluster = (namespace: string) =>
-  follow<Update>(withQuery("/holt/v1/console/live", { namespace }), {
+/** The returned function also drops the data, which must not appear under another namespace or user. */
+export function followCluster(namespace: string) {
+  const stop = follow<Update>(withQuery("/holt/v1/console/live", { namespace }), {
     silence: 4000,
     message: (update) => batch(() => apply(update)),
     lost(error) {
@@ -63,10 +64,11 @@ export const followCluster = (namespace: string) =>
     },
   });
 
-/** Drops what the last user has seen. */
-export function forgetCluster() {
-  viewer.value = cluster.value = undefined;
-  apply({ time: new Date().toISOString(), reset: true });
+  return () => {
+    stop();
+    viewer.value = cluster.value = undefined;
+    apply({ time: new Date().toISOString(), reset: true });
+  };
 }
 
 /** Groups the pods. An unchanged group stays the same array, so its cells are not drawn again. */

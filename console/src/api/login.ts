@@ -9,7 +9,7 @@ export async function redeemLink() {
   if (!code && !fragment.has("error")) return;
   const verifier = sessionStorage.getItem("verifier") ?? undefined;
   history.replaceState(null, "", sessionStorage.getItem("view") ?? location.href.split("#")[0]);
-  sessionStorage.clear();
+  for (const key of ["verifier", "view"]) sessionStorage.removeItem(key);
   loginProblem.value = (verifier && fragment.get("error")) || ""; // a stranger's link must not put words on the page
   try {
     if (code) token.value = (await json<Grant>("/login/redeem", { body: { code, verifier } })).token;
@@ -29,6 +29,7 @@ export async function startOIDC() {
 }
 
 export async function logOut() {
+  sessionStorage.clear();
   loginProblem.value = await request("/login/logout", { method: "POST", signal: AbortSignal.timeout(5000) }).then(
     () => "",
     (error) => (codeOf(error) === 401 ? "" : `This browser has forgotten the login, but the server has not ended it. ${messageOf(error)}`),

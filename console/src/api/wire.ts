@@ -61,11 +61,6 @@ export interface PodDetail {
   name: string;
   summary: Pod;
   revision?: number;
-  containers: Array<string>;
-  created: string;
-  address?: string;
-  cpu?: number;
-  memory?: number;
 }
 
 /** detail.Revision */

@@ -27,7 +27,10 @@ function useLines(path: string, finite: boolean) {
       message({ lines = [], notes = [] }, first) {
         const added = lines.map((line) => ({ ...line, text: plain(line.text), number: number++ }));
         setState((old) => ({
-          data: ((!first && old.data) || []).concat(added).slice(-maxLines),
+          // After a reconnect, the new backlog replaces only the lines that it repeats.
+          data: ((first ? old.data?.filter(({ time }) => !(Date.parse(time) >= Date.parse(lines[0]?.time ?? ""))) : old.data) ?? [])
+            .concat(added)
+            .slice(-maxLines),
           notes: [...new Set([...((!first && (old.data?.length || !added.length) && old.notes) || []), ...notes])].slice(-3),
         }));
       },

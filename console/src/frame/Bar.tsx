@@ -29,7 +29,16 @@ export const Bar = () => (
     <Namespaces />
     <IconButton icon="search" label="Search (Ctrl K)" onClick={() => show(<Search />)} />
     <IconButton icon="theme" label={`Use the ${otherTheme.value} theme`} onClick={switchTheme} />
-    <IconButton icon="user" label="Account" onClick={() => show(<Account />)} />
+    <button
+      type="button"
+      class="plain account"
+      title="Account"
+      aria-label={`Account of ${viewer.value?.user ?? "this login"}`}
+      onClick={() => show(<Account />)}
+    >
+      <Icon name="user" />
+      <span>{viewer.value?.user}</span>
+    </button>
   </div>
 );
 

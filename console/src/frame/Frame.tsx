@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useErrorBoundary, useLayoutEffect } from "preact/hooks";
 import { codeOf, messageOf } from "../api/client";
 import { discover } from "../api/kinds";
-import { cluster, disconnected, followCluster, forgetCluster, nameOf, viewer } from "../api/live";
+import { cluster, disconnected, followCluster, nameOf, viewer } from "../api/live";
 import { useQuery } from "../api/query";
 import { closeShells, Dock } from "../dock/Dock";
 import { clockWithSeconds } from "../format";
@@ -32,7 +32,6 @@ export function Frame() {
       removeEventListener("keydown", onKey);
       closeDialog();
       closeShells();
-      forgetCluster();
     };
   }, []);
   return (

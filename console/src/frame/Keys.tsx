@@ -28,7 +28,7 @@ export const Keys = () => (
   </Dialog>
 );
 
-/** A control takes a key by naming it in aria-keyshortcuts. The row with the focus comes first. */
+/** A control takes a key by naming it in aria-keyshortcuts. Within a row, only that row's controls count. */
 export function onKey(event: KeyboardEvent) {
   const target = event.target as HTMLElement;
   const modified = event.ctrlKey || event.metaKey || event.altKey;
@@ -46,7 +46,7 @@ export function onKey(event: KeyboardEvent) {
     rows[Math.max(next, 0)]?.querySelector("a")?.focus();
   } else {
     const selector = `[aria-keyshortcuts="${CSS.escape(event.key)}"]`;
-    const control = target.closest("[data-row]")?.querySelector<HTMLElement>(selector) ?? scope.querySelector<HTMLElement>(selector);
+    const control = ((event.key !== "/" && target.closest("[data-row]")) || scope).querySelector<HTMLElement>(selector);
     if (!control) return;
     control.focus();
     control.click();

@@ -1,5 +1,5 @@
 import { hasHistory } from "../api/history";
-import { nameOf } from "../api/live";
+import { forbidden, nameOf } from "../api/live";
 import type { Query } from "../api/query";
 import type { Change, Changes } from "../api/wire";
 import { date } from "../format";
@@ -58,7 +58,7 @@ export function ChangeList({ query, size, single, brief, keep = () => true }: Pr
             {!brief && more}
           </>
         ) : (
-          <Empty title="No changes.">
+          <Empty title={forbidden("report") ? "No changes of objects that you may list." : "No changes."}>
             <p>The history begins on {date(begins)}.</p>
           </Empty>
         )

@@ -27,7 +27,7 @@ export function Dialog({ title, shape, onClose = closeDialog, children }: Props)
     element?.showModal();
     return () => element?.close();
   }, []);
-  // A browser closes a dialog at the second Escape without asking, unless the key itself is handled.
+  // A browser closes a dialog at the second Escape or Back without asking. So Escape is handled here, and a closed dialog reopens.
   const onKeyDown = (event: KeyboardEvent) => {
     if (event.key !== "Escape" || event.defaultPrevented) return;
     event.preventDefault();
@@ -43,6 +43,7 @@ export function Dialog({ title, shape, onClose = closeDialog, children }: Props)
         event.preventDefault();
         onClose();
       }}
+      onClose={() => ref.current?.isConnected && ref.current.showModal()}
       onMouseDown={(event) => event.target === ref.current && onClose()}
     >
       <div class="stack" tabIndex={-1}>

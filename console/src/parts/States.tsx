@@ -1,8 +1,9 @@
 // What a view shows instead of its data.
 import type { ComponentChildren } from "preact";
 import { codeOf } from "../api/client";
-import { viewer } from "../api/live";
+import { disconnected, viewer } from "../api/live";
 import type { Query } from "../api/query";
+import { count } from "../format";
 import { Icon } from "./Icon";
 
 /** Grey shapes, which appear only if the wait is long. */
@@ -36,6 +37,15 @@ export const Forbidden = ({ resource }: { resource: string }) => (
   </Empty>
 );
 
+export const OmittedPods = () =>
+  viewer.value?.podsOmitted ? (
+    <small>{count(viewer.value.podsOmitted, "healthy pod")} are left out. Choose a namespace to see them.</small>
+  ) : null;
+
+/** Marks data whose last request has failed. While the page is disconnected, its banner says so. */
+export const Stale = ({ error }: { error?: Error }) =>
+  error && !disconnected.value ? <small class="warning">This may be old. {error.message}</small> : null;
+
 export const NoHistory = () => (
   <Empty title="History is off.">
     <p>
@@ -64,7 +74,7 @@ export function Loaded<T>({
   if (data === undefined) return error ? <Alert>{error.message}</Alert> : <Skeleton heights={[height]} />;
   return (
     <>
-      {codeOf(error) > 0 && <small>This may be old: {error?.message}</small>}
+      <Stale error={error} />
       {children(data)}
     </>
   );

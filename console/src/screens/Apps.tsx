@@ -7,7 +7,7 @@ import { Cells } from "../parts/Cells";
 import { Sparkline } from "../parts/Chart";
 import { Command } from "../parts/Command";
 import { dotted, Filter, Title } from "../parts/Layout";
-import { Empty, Forbidden } from "../parts/States";
+import { Empty, Forbidden, OmittedPods } from "../parts/States";
 import { Table, usePages } from "../parts/Table";
 import { Ago } from "../parts/Text";
 
@@ -84,6 +84,7 @@ export function AppTable({ apps }: { apps: Item<App>[] }) {
         ]}
       />
       {more}
+      <OmittedPods />
     </div>
   );
 }

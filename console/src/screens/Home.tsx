@@ -1,5 +1,19 @@
 import { edits, hasHistory, notable, useChanges } from "../api/history";
-import { apps, cluster, forbidden, machines, nameOf, pods, podsByNode, problems, sites, sorted, troubledApps, viewer } from "../api/live";
+import {
+  apps,
+  cluster,
+  forbidden,
+  machines,
+  nameOf,
+  pods,
+  podsByNode,
+  problems,
+  report,
+  sites,
+  sorted,
+  troubledApps,
+  viewer,
+} from "../api/live";
 import { count } from "../format";
 import { namespace, to } from "../frame/route";
 import { Legend } from "../parts/Cells";
@@ -8,7 +22,7 @@ import { Command } from "../parts/Command";
 import { Icon } from "../parts/Icon";
 import { dotted, Section, Title } from "../parts/Layout";
 import { MachineCards, Unplaced } from "../parts/MachineCards";
-import { Forbidden } from "../parts/States";
+import { Forbidden, OmittedPods } from "../parts/States";
 import { AppTable } from "./Apps";
 import { Problems } from "./Problems";
 import { verdict } from "./verdict";
@@ -16,27 +30,32 @@ import { verdict } from "./verdict";
 export function Home() {
   const changes = useChanges({ namespace: namespace.value, type: notable.join(), limit: 100 });
   const lastEdits = useChanges({ namespace: namespace.value, type: edits.join(), limit: 100 }, problems.value.size > 0);
-  const omitted = viewer.value?.podsOmitted;
-  if (forbidden("apps") && forbidden("machines"))
-    return (
-      <>
-        <Title text="Home" />
-        <Forbidden resource="pods or workloads" />
-      </>
-    );
+  const unknown = !!namespace.value && !viewer.value?.namespaces.includes(namespace.value);
+
   return (
     <>
-      <Verdict />
+      {forbidden("apps") ? (
+        <>
+          <Title text="Home" />
+          <Forbidden resource="pods or workloads" />
+        </>
+      ) : unknown ? (
+        <Title text={`The namespace ${namespace.value} does not exist.`} />
+      ) : (
+        <Verdict />
+      )}
       <Problems problems={sorted(problems)} edits={lastEdits.data?.changes} omitted={viewer.value?.problemsOmitted} />
       {forbidden("machines") ? (
-        <Section title="Apps">
-          <AppTable apps={sorted(apps)} />
-        </Section>
+        !forbidden("apps") && (
+          <Section title="Apps">
+            <AppTable apps={sorted(apps)} />
+          </Section>
+        )
       ) : (
         <Section title="Machines" beside={<Legend pods={[...pods.value.values()]} />}>
           <MachineCards machines={sorted(machines)} />
           <Unplaced pods={podsByNode.value.get("")} />
-          {!!omitted && <small>{count(omitted, "healthy pod")} are not drawn. Choose a namespace to see them.</small>}
+          <OmittedPods />
         </Section>
       )}
       {!apps.value.size && !namespace.value && !forbidden("report") && <FirstSteps />}
@@ -70,6 +89,7 @@ function Verdict() {
     !forbidden("pods") && count(pods.value.size + (viewer.value?.podsOmitted ?? 0), "pod"),
     !forbidden("sites") && count(sites.value.size, "site"),
     namespace.value && `in ${namespace.value}`,
+    !forbidden("report") && !report.value && "still checking backups and webhooks",
   );
   return (
     <div class="verdict">

@@ -8,7 +8,7 @@ import { ChangeList } from "../parts/ChangeList";
 import { ChartRange, ChartRow, range, Sparkline } from "../parts/Chart";
 import { dotted, Section, Title } from "../parts/Layout";
 import { MachineCard, roleOf } from "../parts/MachineCards";
-import { Empty, Forbidden } from "../parts/States";
+import { Empty, Forbidden, OmittedPods } from "../parts/States";
 import { Table, usePages } from "../parts/Table";
 import { PodName } from "../parts/Text";
 import { AppLink } from "./Apps";
@@ -45,6 +45,7 @@ export function Machine({ name }: { name: string }) {
         </Section>
       )}
       {pods && <Pods pods={pods} />}
+      <OmittedPods />
       <Section title="Changes">
         <ChangeList query={changes} size={8} />
       </Section>

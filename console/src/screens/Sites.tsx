@@ -6,7 +6,7 @@ import { here, parameter, toApp, toObject } from "../frame/route";
 import { ChartRange, ChartRow, range, Sparkline } from "../parts/Chart";
 import { Command } from "../parts/Command";
 import { dotted, Filter, Title } from "../parts/Layout";
-import { Empty, Forbidden, NoHistory } from "../parts/States";
+import { Empty, Forbidden, NoHistory, Stale } from "../parts/States";
 import { type Column, Table, usePages } from "../parts/Table";
 import { Outside } from "../parts/Text";
 
@@ -18,7 +18,7 @@ export function Sites() {
     50,
   );
   const rows = all.filter((site) => site.id === open || page.includes(site));
-  const charts = useCharts(rows.map((site) => `site/${site.id}`)).data;
+  const { data: charts, error } = useCharts(rows.map((site) => `site/${site.id}`));
   const troubled = all.filter((site) => site.problem).length;
   const host = (site: Item<Site>) => (
     <>
@@ -56,6 +56,8 @@ export function Sites() {
             ]}
           />
           {more}
+          <Stale error={error} />
+          {!open && charts?.notes?.map((note) => <small key={note}>{note}</small>)}
           {!hasHistory() && !open && <NoHistory />}
         </div>
       )}

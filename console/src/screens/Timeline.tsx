@@ -71,7 +71,14 @@ function Lanes({ page, changes, span }: { page: Changes; changes: Change[]; span
   const x = (time: number) => Math.min(Math.max((time - from) / (to - from), 0), 1) * 100;
   const between = (start: number, end: number) => ({ left: `${x(start)}%`, right: `${100 - x(end)}%` });
   const all = Map.groupBy(page.changes, laneOf);
-  const [shown, more] = usePages([...Map.groupBy(changes, laneOf)], 24); // the lanes with the newest changes
+  // The first page has the lanes that are faulty now, and then the lanes with the newest changes.
+  const faulty = [...[...machines.value.keys()].map((name) => `/node/${name}`), ...apps.value.keys()].filter(
+    (lane) => !selection.value && severityNow(lane) && matches(parameter("filter"), lane),
+  );
+  const [shown, more] = usePages(
+    [...new Map([...faulty.map((lane): [string, Change[]] => [lane, []]), ...Map.groupBy(changes, laneOf)])],
+    24,
+  );
   const bandsOf = (lane: string) =>
     bands(all.get(lane)?.filter(({ name }) => name === nameOf(lane)) ?? [], known, to, selection.value ? undefined : severityNow(lane));
   if (!shown.length) return null;

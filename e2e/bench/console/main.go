@@ -46,7 +46,7 @@ func run(ctx context.Context) (err error) {
 
 // deployment applies the Deployment app-N. Another version starts a rollout.
 func deployment(n, replicas, version int) work.Request {
-	return work.Request{Method: http.MethodPatch, Type: "application/apply-patch+yaml", Path: fmt.Sprintf("%s/app-%d?fieldManager=bench", deployments, n),
+	return work.Request{Method: http.MethodPatch, Type: "application/apply-patch+yaml", Path: fmt.Sprintf("%s/app-%d", deployments, n), Query: "fieldManager=bench",
 		Body: fmt.Appendf(nil, `{"apiVersion":"apps/v1","kind":"Deployment","metadata":{"name":"app-%[1]d"},"spec":{"replicas":%d,
 		"selector":{"matchLabels":{"app":"%[1]d"}},"template":{"metadata":{"labels":{"app":"%[1]d","version":"%[3]d"}},
 		"spec":{"containers":[{"name":"c","image":"holt.local/whoami:1","resources":{"requests":{"cpu":"50m","memory":"64Mi"}}}]}}}}`, n, replicas, version)}

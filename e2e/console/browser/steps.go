@@ -88,7 +88,7 @@ func (t *Tab) Miss(selector, pattern string) {
 // Click waits until the mouse can reach such an element, and clicks it. The page is live, so finding and clicking are one step.
 func (t *Tab) Click(selector, pattern string) {
 	t.until("click "+selector+" "+pattern, `(e => {
-		if (!e || e.disabled) return false;
+		if (!e || e.disabled || e.ariaDisabled == "true") return false;
 		e.scrollIntoView({block: "nearest"});
 		const {x, y, width, height} = e.getClientRects()[0];
 		if (!e.contains(document.elementFromPoint(x + width / 2, y + height / 2))) return false;
@@ -98,7 +98,16 @@ func (t *Tab) Click(selector, pattern string) {
 	})(`+find(selector, pattern)+")")
 }
 
-// Drag moves the pressed mouse from the left edge of an element to beyond its right edge.
+// Repeat repeats steps until the page has an element of the selector. A live page can move or disable their target.
+func (t *Tab) Repeat(until string, steps func()) {
+	for attempt := 0; attempt < 30 && t.err == nil && !Eval[bool](t, "!!"+find(until, "")); attempt++ {
+		steps()
+		harness.Sleep(t.ctx, 500*time.Millisecond)
+	}
+	t.See(until, "")
+}
+
+// Drag moves the pressed mouse across an element, and beyond its right edge.
 func (t *Tab) Drag(selector string) {
 	t.See(selector, "")
 	box := Eval[[3]float64](t, `(e => { e.scrollIntoView({block: "center"}); const r = e.getBoundingClientRect(); return [r.left, r.right, r.top + 20] })(`+find(selector, "")+")")

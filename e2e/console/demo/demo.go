@@ -20,7 +20,7 @@ import (
 //go:embed shop.yaml.tmpl
 var shop string
 
-// web is a Deployment with a Service and an Ingress.
+// web is a Deployment with a Service and an Ingress. The blog has a Gateway instead.
 type web struct {
 	Namespace, Name, Host, Path string
 	Replicas                    int

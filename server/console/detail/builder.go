@@ -16,8 +16,6 @@ const (
 	maxPods = 200
 	// maxHops bounds the hosts, the Services and the volumes.
 	maxHops = 50
-
-	defaultContainer = "kubectl.kubernetes.io/default-container"
 )
 
 // urgency is the order of pods.
@@ -62,7 +60,7 @@ func (b *builder) key(resource, name string) fsm.Key {
 
 // addPods takes the numbers of the revisions by their hashes.
 func (b *builder) addPods(pods []*corev1.Pod, numbers map[string]int64) {
-	byState, usage := map[apps.State][]*corev1.Pod{}, b.cfg.Usage()
+	byState := map[apps.State][]*corev1.Pod{}
 	for _, pod := range pods {
 		state := apps.PodStatusOf(b.View, pod, b.Now).State
 		byState[state] = append(byState[state], pod)
@@ -70,21 +68,8 @@ func (b *builder) addPods(pods []*corev1.Pod, numbers map[string]int64) {
 	for _, state := range urgency {
 		for _, pod := range byState[state][:min(len(byState[state]), maxPods-len(b.out.Pods))] {
 			o, _ := b.View.Get(b.key("pods", pod.Name))
-			use := usage.Pod(pod)
 			b.out.Pods = append(b.out.Pods, PodDetail{Name: pod.Name, Summary: summary.PodOf(b.View, b.cfg.Kinds, o, state),
-				Revision: numbers[hashOf(pod)], Containers: containers(pod), Created: pod.CreationTimestamp.UTC(),
-				Address: pod.Status.PodIP, CPU: use.CPU, Memory: use.Memory})
+				Revision: numbers[hashOf(pod)]})
 		}
 	}
-}
-
-func containers(pod *corev1.Pod) (names []string) {
-	for _, c := range slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers) {
-		if c.Name == pod.Annotations[defaultContainer] {
-			names = slices.Insert(names, 0, c.Name)
-		} else {
-			names = append(names, c.Name)
-		}
-	}
-	return names
 }

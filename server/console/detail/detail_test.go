@@ -30,8 +30,8 @@ const shop = "default/deployment/shop"
 func get(t *testing.T, c *consoletest.Cluster, user auth.User, id string, code int) (d detail.Detail) {
 	t.Helper()
 	w := httptest.NewRecorder()
-	detail.New(detail.Config{Store: c.Store, Kinds: c.Kinds, Authz: c.Authz, Listeners: c.Sites.Gateways.Reader.Listeners,
-		Usage: func() summary.Usage { return nil }}).Serve(w, httptest.NewRequest(http.MethodGet, detail.Path+"?id="+id, nil), user)
+	detail.New(detail.Config{Store: c.Store, Kinds: c.Kinds, Authz: c.Authz, Listeners: c.Sites.Gateways.Reader.Listeners}).
+		Serve(w, httptest.NewRequest(http.MethodGet, detail.Path+"?id="+id, nil), user)
 	if w.Code != code {
 		t.Fatalf("%s: got %d, want %d: %s", id, w.Code, code, w.Body)
 	}
@@ -64,11 +64,9 @@ func TestBrokenHops(t *testing.T) {
 	consoletest.Equal(t, "problems", []any{d.Hosts[0].Problem, d.Services[0].Problem, len(d.Diagnosis.Findings)},
 		[]any{"", "has no ready endpoint: no pod has the labels typo=shop", 1})
 
-	c.Add("pods", "default/db", `metadata: {annotations: {kubectl.kubernetes.io/default-container: b}},
-		spec: {containers: [{name: a, image: i}, {name: b, image: i}], volumes: [{name: v, persistentVolumeClaim: {claimName: data}}]}`)
+	c.Add("pods", "default/db", `spec: {containers: [{name: a, image: i}], volumes: [{name: v, persistentVolumeClaim: {claimName: data}}]}`)
 	d = get(t, c, consoletest.Admin, "default/pod/db", 200)
 	consoletest.Equal(t, "volumes", d.Volumes, []detail.Hop{{Object: "persistentvolumeclaim/data", Name: "data", Problem: "does not exist"}})
-	consoletest.Equal(t, "containers", d.Pods[0].Containers, []string{"b", "a"})
 }
 
 func TestRights(t *testing.T) {

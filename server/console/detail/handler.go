@@ -12,7 +12,6 @@ import (
 	"github.com/holt-project/holt/server/apps"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
-	"github.com/holt-project/holt/server/console/summary"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/fairness"
 	"github.com/holt-project/holt/server/kinds"
@@ -36,9 +35,8 @@ type Config struct {
 	Kinds     *kinds.Registry
 	Authz     auth.Rules
 	Diagnoses diagnosis.Config
-	// Listeners translates the sites. Usage must answer at once.
+	// Listeners translates the sites.
 	Listeners func(fsm.View) []routing.Listener
-	Usage     func() summary.Usage
 }
 
 // Handler serves Path.

@@ -35,12 +35,6 @@ type PodDetail struct {
 	Name     string      `json:"name"`
 	Summary  summary.Pod `json:"summary"`
 	Revision int64       `json:"revision,omitempty"`
-	// Containers has kubectl's default container first, and the init containers last.
-	Containers []string  `json:"containers"`
-	Created    time.Time `json:"created"`
-	Address    string    `json:"address,omitempty"`
-	CPU        float64   `json:"cpu,omitempty"`
-	Memory     float64   `json:"memory,omitempty"`
 }
 
 // Revision is a template that the app has had.

@@ -97,16 +97,6 @@ func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 	})
 }
 
-// Usage returns the last measurements. It is empty while no console is open.
-func (h *Hub) Usage() summary.Usage {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.run == nil {
-		return nil
-	}
-	return h.run.usage.get()
-}
-
 func (h *Hub) join() *run {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -125,7 +125,6 @@ func TestPolls(t *testing.T) {
 		consoletest.Equal(t, "disk", c.Machines["n1"].Disk, summary.Amount{Used: 1, Limit: 4})
 		consoletest.Equal(t, "report", []int{c.Report.Pods.Healthy, len(c.Report.Problems)}, []int{2, 0})
 		c.close()
-		consoletest.Equal(t, "measured nodes without a console", len(f.hub.Usage()), 0)
 	})
 }
 

@@ -22,8 +22,8 @@ type holt struct {
 }
 
 // Holt makes a cluster of some servers that keeps its files in dir; it does not run yet.
-func Holt(binary, dir string, servers int) *Cluster {
-	return newCluster(dir, &holt{binary, dir, servers, holtPort, nil})
+func Holt(binary, dir string, servers int, flags ...string) *Cluster {
+	return newCluster(dir, &holt{binary, dir, servers, holtPort, flags})
 }
 
 // HoltBeside makes a cluster of one server that can run at the same time as a cluster of Kubernetes, and has the
