@@ -40,7 +40,8 @@ func newSeries(cfg *Config, m *member, authz auth.Rules) *series.History {
 	others := func() []string {
 		return peers.ServerURLs(slices.DeleteFunc(slices.Clone(m.raft.Members()), func(s consensus.Member) bool { return s.Name == cfg.Name }))
 	}
-	return series.New(series.Config{Off: cfg.NoHistory, File: cfg.path("history/metrics"), Keys: m.keys.Ring, View: m.store.View,
+	off := cfg.NoHistory || cfg.NoControllers // a drill must not call the nodes of its backup
+	return series.New(series.Config{Off: off, File: cfg.path("history/metrics"), Keys: m.keys.Ring, View: m.store.View,
 		Authz: authz, Agents: &peers.Agents{Transport: client.Follow(m.identity.PeerTLS, withoutIdleConnections)},
 		Peers: others, Transport: client.Follow(m.identity.ClientTLS, withoutIdleConnections), Now: time.Now, Log: cfg.Log})
 }

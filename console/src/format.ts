@@ -2,8 +2,10 @@
 
 export type Unit = (value: number) => string;
 
+const grouped = new Intl.NumberFormat("en").format;
+
 /** Two significant digits, but all digits before the point. */
-const short: Unit = (n) => (n >= 10 ? Math.round(n).toLocaleString("en") : String(Number(n.toPrecision(2))));
+const short: Unit = (n) => (n >= 10 ? grouped(Math.round(n)) : String(Number(n.toPrecision(2))));
 
 export const bytes: Unit = (n) => {
   const power = Math.min(Math.floor(Math.log2(Math.max(n, 1)) / 10), 5);
@@ -20,7 +22,7 @@ export const percent: Unit = (part) => `${short(part * 100)} %`;
 /** An unknown value is a dash, never a zero. */
 export const known = (unit: Unit, n: number | undefined) => (n === undefined ? "–" : unit(n));
 
-export const count = (n: number, noun: string) => `${n.toLocaleString("en")} ${noun}${n === 1 ? "" : "s"}`;
+export const count = (n: number, noun: string) => `${grouped(n)} ${noun}${n === 1 ? "" : "s"}`;
 
 export const minute = 60_000;
 export const hour = 60 * minute;

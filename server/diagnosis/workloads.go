@@ -79,14 +79,16 @@ func (v visit) deployment(d *appsv1.Deployment) {
 	}
 	r := replicas{v.desired(d.Spec.Replicas), s.ReadyReplicas, s.Replicas - s.UpdatedReplicas, s.ObservedGeneration}
 	v.workload(d, r, all, func() {
-		refused := v.refusedChildren(d, deployment.New)
+		// A live caller examines each rollout often, and Events cost most of that. A refusal also leaves a condition, or no new pod.
+		suspect := !v.Live || s.UpdatedReplicas == 0 || slices.ContainsFunc(s.Conditions, isReplicaFailure)
+		refused := suspect && v.refusedChildren(d, deployment.New)
 		for _, set := range sets {
 			at := v // the chain leaves the ReplicaSet out
 			at.key.Resource, at.key.Name = replicaSets, set.Name
-			refused = at.refusedChildren(set, replicaset.New) || refused
+			refused = suspect && at.refusedChildren(set, replicaset.New) || refused
 		}
 		for _, c := range s.Conditions { // the condition has the first refusal, and the Event the last
-			if !refused && c.Type == appsv1.DeploymentReplicaFailure && c.Status == corev1.ConditionTrue {
+			if !refused && isReplicaFailure(c) {
 				v.refused(c.Message)
 			}
 		}
@@ -99,6 +101,10 @@ func (v visit) deployment(d *appsv1.Deployment) {
 			v.fail(c.Message, "remove the cause in its pods, or roll the Deployment back", v.change("rollout undo"))
 		}
 	}
+}
+
+func isReplicaFailure(c appsv1.DeploymentCondition) bool {
+	return c.Type == appsv1.DeploymentReplicaFailure && c.Status == corev1.ConditionTrue
 }
 
 func (v visit) statefulSet(s *appsv1.StatefulSet) {

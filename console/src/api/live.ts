@@ -71,6 +71,8 @@ export function followCluster(namespace: string) {
   };
 }
 
+export const sameItems = <T>(a: T[], b: T[]) => a.length === b.length && a.every((item, i) => item === b[i]);
+
 /** Groups the pods. An unchanged group stays the same array, so its cells are not drawn again. */
 function podsBy(key: (pod: Pod) => string) {
   let last = new Map<string, Item<Pod>[]>();
@@ -78,7 +80,7 @@ function podsBy(key: (pod: Pod) => string) {
     const groups = Map.groupBy(pods.value.values(), key);
     for (const [name, group] of groups) {
       const old = last.get(name);
-      if (old?.length === group.length && old.every((pod, i) => pod === group[i])) groups.set(name, old);
+      if (old && sameItems(old, group)) groups.set(name, old);
     }
     last = groups;
     return groups;

@@ -1,3 +1,4 @@
+import { useMemo } from "preact/hooks";
 import { type Item, now, podsByNode } from "../api/live";
 import type { Machine } from "../api/wire";
 import { bytes, cores, count, duration } from "../format";
@@ -42,16 +43,22 @@ export const MachineCard = ({ machine, pods }: { machine: Item<Machine>; pods: C
         <Absence machine={machine} />
       )}
     </div>
-    {machine.node && (
+    {machine.node && <Meters machine={machine} />}
+    <Cells pods={pods} />
+  </article>
+);
+
+const Meters = ({ machine }: { machine: Machine }) =>
+  useMemo(
+    () => (
       <div class="meters">
         <Meter label="CPU" amount={machine.cpu} unit={cores} />
         <Meter label="Memory" amount={machine.memory} unit={bytes} />
         <Meter label="Disk" amount={machine.disk} unit={bytes} />
       </div>
-    )}
-    <Cells pods={pods} />
-  </article>
-);
+    ),
+    [machine],
+  );
 
 function Absence({ machine: { state, since, evictAt } }: { machine: Machine }) {
   const left = evictAt ? Date.parse(evictAt) - now.value : 0;

@@ -15,8 +15,8 @@ export function Meter({ label, amount, unit }: { label?: string; amount: Amount 
         {!!requested && <b class={tone(requested)} style={{ left: `${part(requested) * 100}%` }} />}
       </span>
       <small>
-        <span class={tone(used) ?? "strong"}>{limit && used ? `${Math.round(part(used) * 100)} %` : known(unit, used)}</span> of{" "}
-        {known(unit, limit)}
+        <span class={tone(used) ?? "strong"}>{limit && used ? `${Math.round(part(used) * 100)} %` : known(unit, used)}</span>
+        {!!limit && ` of ${unit(limit)}`}
       </small>
     </div>
   );

@@ -19,9 +19,6 @@ import (
 
 const nodes, apps, replicas, consoles = 60, 50, 100, 20
 
-// screens are what the consoles show, in turn. app-0 is in the rollout.
-var screens = []string{"/", "/", "/apps", "/apps/default/deployment/app-0", "/timeline"}
-
 // cluster is one server with simulated nodes, and a browser that is logged in.
 type cluster struct {
 	*bench
@@ -91,11 +88,12 @@ func (c *cluster) logIn(link string) error {
 	return tab.Err()
 }
 
-// open returns a tab with an empty cache.
-func (c *cluster) open(path string) *browser.Tab {
+// openHome returns a tab with an empty cache.
+func (c *cluster) openHome(ctx context.Context) *browser.Tab {
 	tab := c.browser.Open(c.origin + "/assets/icon.svg")
 	browser.Eval[string](tab, fmt.Sprintf("localStorage.token = %q", c.token))
-	tab.Load(path)
+	harness.Sleep(ctx, time.Second) // the start of the tab's process is no part of a visit
+	tab.Load("/")
 	return tab
 }
 
@@ -113,13 +111,9 @@ func (c *cluster) rollOut(ctx context.Context, times int) error {
 	return c.nodes.Await(ctx, c.nodes.Gone, gone+int64(times*replicas))
 }
 
-func (c *cluster) watchRollout(ctx context.Context, column, tabs int) (err error) {
-	for i := range tabs {
-		tab := c.open(screens[i%len(screens)])
-		tab.See("h1", "")
-		tab.Until("!document.hidden") // a hidden tab asks less
-		defer func() { err = errors.Join(err, tab.Err()); tab.Close() }()
-	}
+func (c *cluster) watchRollout(ctx context.Context, column, consoles int) (err error) {
+	stop := c.openConsoles(ctx, consoles)
+	defer func() { err = errors.Join(err, stop()) }()
 	begun := time.Now()
 	before, err := c.server.CPU()
 	if err := errors.Join(err, c.rollOut(ctx, 10)); err != nil {
@@ -134,17 +128,19 @@ func (c *cluster) watchRollout(ctx context.Context, column, tabs int) (err error
 const frames = "(async () => { const frame = () => new Promise(requestAnimationFrame);"
 
 func (c *cluster) drawHome(ctx context.Context) error {
-	tab := c.open("/")
+	tab := c.openHome(ctx)
 	defer tab.Close()
 	c.table.Add("Home with 5,000 pods: first visit, until it is drawn", with, figures.Seconds, browser.Eval[float64](tab, frames+`
 		while (document.getElementsByClassName("cell").length < 5000) await frame();
 		await frame();
 		return performance.now() / 1000 })()`))
-	rolled := make(chan error)
-	go func() { rolled <- c.rollOut(ctx, 2) }()
-	c.table.Add("Home with 5,000 pods: frames a second, scrolling in a rollout", with, figures.Count, browser.Eval[float64](tab, frames+`
+	const scroll = frames + `
 		const begun = await frame();
 		for (let i = 0; i < 240; i++, await frame()) scrollBy(0, i < 120 ? 30 : -30);
-		return 240_000 / (performance.now() - begun) })()`))
+		return 240_000 / (performance.now() - begun) })()`
+	c.table.Add("Home with 5,000 pods: frames a second, scrolling", with, figures.Count, browser.Eval[float64](tab, scroll))
+	rolled := make(chan error)
+	go func() { rolled <- c.rollOut(ctx, 2) }()
+	c.table.Add("Home with 5,000 pods: frames a second, scrolling in a rollout", with, figures.Count, browser.Eval[float64](tab, scroll))
 	return errors.Join(<-rolled, tab.Err())
 }

@@ -64,7 +64,7 @@ func (b *batch) checkHealth() {
 	}
 	for _, k := range apps.Kinds {
 		for o := range b.view.List(k.Resource, "") {
-			if apps.Of(b.view, o) == o.Key {
+			if apps.Is(o) {
 				b.appHealth(o)
 			}
 		}
