@@ -8,8 +8,10 @@ KILLS       ?= 50
 # -p 2: the chaos run and the other packages take turns beside package e2e, whatever the number of cores.
 E2E = HOLT_TEST_ROOT=1 go test -count=1 -p 2 -timeout $(E2E_TIMEOUT)
 
+# The browser takes all cores, so its tests run after the others.
 e2e: build available-releases images kubectl helm operator csi devices test-packages postgresql alerts browser ## clusters of several hosts on this machine, and a short chaos run
-	$(E2E) ./e2e/...
+	$(E2E) $$(go list ./e2e/... | grep -v '/e2e/console$$')
+	$(E2E) ./e2e/console
 	@for release in $(RELEASED); do \
 		[ -x bin/holt-$$release ] || echo "Skipped the tests that run release $$release, such as the upgrade from it: $(NO_HISTORY)"; \
 	done

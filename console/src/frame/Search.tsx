@@ -13,13 +13,21 @@ function* places(): Generator<[name: string, what: string, address: () => string
   for (const id of pods.value.keys()) yield [nameOf(id), `pod in ${namespaceOf(id)}`, () => toObject(id.replace("/", "/pod/"))];
 }
 
+/** An exact name comes first, then the names that begin with the text, then the other matches. */
+function find(text: string) {
+  const wanted = text.trim().toLowerCase();
+  const rank = (name: string) => (name === wanted ? 0 : name.startsWith(wanted) ? 1 : 2);
+  return [...places()]
+    .filter(([name, what]) => matches(wanted, `${name} ${what}`))
+    .sort(([a], [b]) => rank(a.toLowerCase()) - rank(b.toLowerCase()))
+    .slice(0, 10)
+    .map(([name, what, address]) => ({ name, what, address: address() }));
+}
+
 export function Search() {
   const [text, setText] = useState("");
   const [chosen, choose] = useState(0);
-  const found: { name: string; what: string; address: string }[] = [];
-  for (const [name, what, address] of places()) {
-    if (matches(text, `${name} ${what}`) && found.push({ name, what, address: address() }) === 10) break;
-  }
+  const found = find(text);
   const onKeyDown = (event: KeyboardEvent) => {
     const place = found[chosen];
     if (event.key === "ArrowDown") choose(Math.min(chosen + 1, found.length - 1));

@@ -5,6 +5,7 @@ import type { Change, Changes } from "../api/wire";
 import { date } from "../format";
 import { here } from "../frame/route";
 import { fold } from "./fold";
+import { dotted } from "./Layout";
 import { Empty, Loaded, NoHistory } from "./States";
 import { type Column, Table, usePages } from "./Table";
 import { Ago, PodName } from "./Text";
@@ -18,7 +19,7 @@ const object: Column<Change> = {
   title: "Object",
   cell: (change) => (
     <>
-      <PodName name={change.name} app={nameOf(change.app ?? "")} /> <small class="wide">{change.kind}</small>
+      <PodName name={change.name} app={nameOf(change.app ?? "")} /> <small class="wide">{dotted(change.kind, change.namespace)}</small>
     </>
   ),
 };

@@ -17,7 +17,7 @@ interface Facts {
 
 function sentence(names: string[], noun: string, state: string): string[] {
   if (!names.length) return [];
-  return [`${names.length > 2 ? count(names.length, noun) : names.join(" and ")} ${names.length > 1 ? "are" : "is"} ${state}.`];
+  return [`${names.length > 2 ? count(names.length, noun) : names.sort().join(" and ")} ${names.length > 1 ? "are" : "is"} ${state}.`];
 }
 
 export function verdict({ apps, machines, problems }: Facts): Verdict {
@@ -34,8 +34,13 @@ export function verdict({ apps, machines, problems }: Facts): Verdict {
   );
   const grave = [...lost, ...appsThatAre("down")];
   const errors = problems.filter((problem) => problem.severity === "error").length;
-  const fine = apps.filter((app) => !app.hasProblem && app.health !== "down" && app.health !== "degraded").length;
-  const rest = fine ? `${count(fine, "app")} ${fine > 1 ? "are" : "is"} fine.` : undefined;
+  const running = apps.filter((app) => app.health !== "down" && app.health !== "degraded");
+  const troubled = running.filter((app) => app.hasProblem).map((app) => app.name);
+  const fine = running.length - troubled.length;
+  const rest = [
+    ...sentence(troubled, "app", "in trouble"),
+    ...(fine ? [`${count(fine, "app")} ${fine > 1 ? "are" : "is"} fine.`] : []),
+  ].join(" ");
   const text = [...grave, ...appsThatAre("degraded")].join(" ");
   if (text) return { tone: grave.length || errors ? "error" : "warning", text, rest };
   if (errors) return { tone: "error", text: `${count(errors, "problem")} ${errors > 1 ? "need" : "needs"} you.`, rest };

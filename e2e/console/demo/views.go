@@ -16,7 +16,7 @@ const Checkout = "/apps/shop/deployment/checkout"
 
 // Views has every screen, drawer and kind of dialog.
 var Views = []View{
-	{"home", "/", ".cell", nil},
+	{"home", "/", ".meter i", nil},
 	{"apps", "/apps", ".sparkline path[d^=M]", nil},
 	{"app", Checkout, ".lines", nil},
 	{"sites", "/sites?site=shop/shop.example.com", ".plot", nil},

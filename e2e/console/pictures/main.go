@@ -13,7 +13,7 @@ import (
 )
 
 // manual has the height of each picture that the manual shows.
-var manual = map[string]int64{"broken-home-light": 800, "broken-app-dark": 1100, "healthy-editor-light": 720, "broken-timeline-light": 720}
+var manual = map[string]int64{"broken-home-light": 720, "broken-app-dark": 1100, "healthy-editor-light": 720, "broken-timeline-light": 720}
 
 // day is what happens while the shop is healthy.
 var day = []string{
@@ -42,20 +42,34 @@ func run(ctx context.Context, span time.Duration) (err error) {
 	defer func() { err = errors.Join(err, d.Down(context.WithoutCancel(ctx))) }()
 	go d.Visit(ctx, 60)
 	pause := span / time.Duration(len(day)+1)
-	for _, line := range day {
+	for i, line := range day {
 		if err := d.Run(ctx, line); err != nil {
 			return err
 		}
-		harness.Sleep(ctx, pause)
+		if i == 1 {
+			err = outage(ctx, d, pause/3)
+		}
+		if !harness.Sleep(ctx, pause) || err != nil {
+			return errors.Join(err, ctx.Err())
+		}
 	}
-	if err := errors.Join(takeAll(ctx, d, "healthy"), d.Break(ctx)); err != nil {
+	if err := errors.Join(takeAll(ctx, d, "healthy", demo.Views), d.Break(ctx)); err != nil {
 		return err
 	}
 	harness.Sleep(ctx, pause)
-	return takeAll(ctx, d, "broken")
+	return takeAll(ctx, d, "broken", demo.Views)
 }
 
-func takeAll(ctx context.Context, d *demo.Demo, state string) error {
+// outage cuts a machine's power for a while, and takes Home's picture.
+func outage(ctx context.Context, d *demo.Demo, length time.Duration) error {
+	if err := errors.Join(d.Local.Kill(ctx, "agent-1"), d.AwaitNode(ctx, "agent-1", false), takeAll(ctx, d, "outage", demo.Views[:1])); err != nil {
+		return err
+	}
+	harness.Sleep(ctx, length)
+	return d.Local.Start(ctx, "agent-1")
+}
+
+func takeAll(ctx context.Context, d *demo.Demo, state string, views []demo.View) error {
 	link, stop, err := browser.Relay(ctx, d.Programs().Holt, d.Local.Kubeconfig())
 	if err != nil {
 		return err
@@ -68,7 +82,7 @@ func takeAll(ctx context.Context, d *demo.Demo, state string) error {
 	defer b.Close()
 	tab := b.Open(link)
 	tab.See(".meter i", "")
-	for _, view := range demo.Views {
+	for _, view := range views {
 		tab.Look(browser.Looks[0], 1)
 		view.Show(tab)
 		for _, look := range browser.Looks {

@@ -76,6 +76,9 @@ func (s subjects) addUse(node string, sample *nodestats.Sample, silent bool) {
 	s.addNode(node, usePart(sample.Node, sample.Disk))
 	for pod := range s.pods(node) {
 		use, measured := sample.Pods[pod.Namespace+"/"+pod.Name]
+		if measured && use.NanoCores == nil && sample.Node.NanoCores != nil { // a pod that starts or ends must not leave a gap in its app
+			use.NanoCores = new(uint64)
+		}
 		if measured || silent && pod.Value.(*corev1.Pod).Status.Phase == corev1.PodRunning {
 			s.addPod(pod, usePart(use, nil))
 		}
