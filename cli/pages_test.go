@@ -24,7 +24,7 @@ func TestPagesNameRealCommands(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (name == "bin" || name != "." && d.Name()[0] == '.'):
+		case d.IsDir() && (name == "bin" || d.Name() == "node_modules" || name != "." && d.Name()[0] == '.'):
 			return fs.SkipDir
 		case !strings.HasSuffix(name, ".md"):
 			return nil

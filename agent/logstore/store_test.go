@@ -111,6 +111,7 @@ func TestTheEndsOfBothAttemptsStay(t *testing.T) {
 
 // A busy node replaces its 110 pods twice a day.
 func TestBoundsHoldAfterTenTimesTheUsualChurn(t *testing.T) {
+	testkit.Slow(t)
 	n := newNode(t)
 	n.retire(pod("quiet", 0), record(1, "kept"))
 	for _, churn := range []struct {

@@ -180,7 +180,7 @@ type client struct {
 	t        *testing.T
 	mu       sync.Mutex
 	got      logs.Batch
-	messages int
+	messages atomic.Int32
 }
 
 func (c *cluster) open(query string) *client {
@@ -197,7 +197,7 @@ func (w *client) Write(message []byte) (int, error) {
 	err := json.Unmarshal(message, &b)
 	b.Lines, b.Notes = append(w.got.Lines, b.Lines...), append(w.got.Notes, b.Notes...)
 	w.got = b
-	w.messages++
+	w.messages.Add(1)
 	return len(message), err
 }
 

@@ -54,8 +54,8 @@ func TestFollowHasEachLineOnce(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
 		a := c.pod("a", "n1")
 		w := c.open(follow + "&tail=0")
-		if w.after(11 * time.Second); w.messages != 3 {
-			c.Errorf("%d messages, want the first and two heartbeats", w.messages)
+		if w.after(11 * time.Second); w.messages.Load() != 3 {
+			c.Errorf("%d messages, want the first and two heartbeats", w.messages.Load())
 		}
 		c.print(a, "main", 0, "panic")
 		c.delete(c.pod("brief", "n2"))
@@ -211,8 +211,8 @@ func TestLinesAreBounded(t *testing.T) {
 		}
 		check(w, "too fast", 500, 525)
 		check(c.open(shop), "last 1000 lines", 1000, 1000)
-		if w = c.open(shop + "&tail=20000"); w.messages != 1 {
-			c.Errorf("%d messages without a pause", w.messages)
+		if w = c.open(shop + "&tail=20000"); w.messages.Load() != 1 {
+			c.Errorf("%d messages without a pause", w.messages.Load())
 		}
 		check(w, "too large", 2000, 2100)
 	})

@@ -74,6 +74,17 @@ func TestFailuresGiveGaps(t *testing.T) {
 	})
 }
 
+func TestAPodWithoutARateLeavesNoGap(t *testing.T) {
+	inWorld(t, func(w *world) {
+		s := w.start()
+		w.pass(90 * time.Second)
+		w.samples["n2"].Pods["default/on-n2"] = nodestats.Use{Memory: new(uint64(100))}
+		w.pass(time.Minute)
+		s.stop()
+		s.expect("hour", app, "cpu", "1 0.5")
+	})
+}
+
 func TestOldAgentsGiveUseWithoutTraffic(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.old = "n2"

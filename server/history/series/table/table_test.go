@@ -100,6 +100,7 @@ func TestASmallClusterTakesLittle(t *testing.T) {
 
 // A cluster of 20 nodes, 100 apps and 500 pods usually replaces 600 pods, 12 apps, 12 Services and 12 routes an hour.
 func TestBoundsHoldAfterTenTimesTheUsualChurn(t *testing.T) {
+	testkit.WithoutRace(t)
 	before, f := heap(), newFixture()
 	nodes, apps := batch{"node", "", 0, 20}, batch{"app", "shop", 0, 100}
 	var pods batch
@@ -118,6 +119,7 @@ func TestBoundsHoldAfterTenTimesTheUsualChurn(t *testing.T) {
 }
 
 func TestWhoLosesAtTheBound(t *testing.T) {
+	testkit.WithoutRace(t)
 	before, f := heap(), newFixture()
 	dead, pods, small := batch{"app", "gone", 0, 50}, batch{"pod", "small", 0, 20_000}, batch{"app", "small", 0, 100}
 	large, late, nodes := batch{"app", "large", 0, 5000}, batch{"app", "late", 0, 100}, batch{"node", "", 0, 3000}

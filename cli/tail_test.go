@@ -25,3 +25,11 @@ func TestLogsArePrintedAsPlainText(t *testing.T) {
 		}
 	}
 }
+
+func TestTailChecksItsArguments(t *testing.T) {
+	for args, want := range map[string]string{"service/web": "no pod and no workload", "web --tail=-1": "holt logs", "web --since=-1m": "positive"} {
+		if _, err := holt(strings.Fields("tail " + args)...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
+}
