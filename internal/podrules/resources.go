@@ -38,10 +38,13 @@ func WithoutOverhead(pod *corev1.Pod) (requests, limits corev1.ResourceList) {
 
 // HeldRequests returns what the scheduler and quotas count for a pod. During a resize this is the larger of Requests and the
 // amounts in the containers' statuses. If the node has found the resize infeasible, only the statuses count.
-func HeldRequests(pod *corev1.Pod) corev1.ResourceList {
+func HeldRequests(pod *corev1.Pod) corev1.ResourceList { return ReadHeldRequests(pod).DeepCopy() }
+
+// ReadHeldRequests is HeldRequests without a copy. The result may be the pod's own list, so the caller must not change it.
+func ReadHeldRequests(pod *corev1.Pod) corev1.ResourceList {
 	spec, resizing := &pod.Spec, mayBeResizing(pod)
 	if !resizing && len(spec.Containers) == 1 && len(spec.InitContainers) == 0 && spec.Resources == nil && spec.Overhead == nil {
-		return spec.Containers[0].Resources.Requests.DeepCopy() // the scheduler's usual case has nothing to add up
+		return spec.Containers[0].Resources.Requests // the scheduler's usual case has nothing to add up
 	}
 	return resourcehelper.PodRequests(detach(pod), resourcehelper.PodResourcesOptions{UseStatusResources: resizing})
 }

@@ -49,7 +49,7 @@ func (l *Load) Add(v fsm.View, n *corev1.Node) {
 	l.allocatable.add(n.Status.Allocatable)
 	for o := range v.ByIndex(pods, kinds.ByNode, n.Name) {
 		if pod := o.Value.(*corev1.Pod); !podrules.HasEnded(pod) {
-			l.requested.add(podrules.HeldRequests(pod))
+			l.requested.add(podrules.ReadHeldRequests(pod))
 			l.requested[len(Resources)-1]++ // the pod itself
 		}
 	}

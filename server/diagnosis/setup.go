@@ -44,6 +44,9 @@ var setupAdvice = map[string][]advice{
 
 // teardown explains a deleted pod whose volumes or devices a driver does not release.
 func (v visit) teardown(pod *corev1.Pod) {
+	if v.Live && v.Now.Before(pod.DeletionTimestamp.Add(quickStart)) { // each rollout has pods in their grace period
+		return
+	}
 	if e := v.lastEvent(pod, "FailedUnmount", "FailedUnprepareDynamicResources"); e != nil && pod.Spec.NodeName != "" {
 		v.fail(joined("its deletion waits", e.Reason, e.Message),
 			"start the driver on the pod's node, or the NFS server; the agent tries again by itself", podsOn(pod.Spec.NodeName))

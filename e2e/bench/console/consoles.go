@@ -21,7 +21,6 @@ type poll struct {
 }
 
 // screens returns the requests of Home twice, Apps, an app of the rollout, and Timeline, besides the live stream.
-// The page mostly asks only for new changes, and so costs less.
 func screens() [][]poll {
 	const app, types = "default/deployment/app-0", "type=created,edited,deleted,rollout,scaled,restart,unhealthy,healthy&limit="
 	changes := func(query string) poll { return poll{"history/changes", types + query, 2 * time.Second} }
@@ -57,8 +56,12 @@ func (c *cluster) repeat(ctx context.Context, p poll) (err error) {
 	if p.pause == 0 {
 		return c.follow(ctx, strings.Replace(c.client.Base(), "https", "wss", 1)+"/holt/v1/"+p.path+"?"+p.query)
 	}
-	for ; err == nil; harness.Sleep(ctx, p.pause) {
-		_, err = c.client.Do(ctx, work.Request{Method: http.MethodGet, Path: "/holt/v1/" + p.path, Query: p.query})
+	for n := 0; err == nil; harness.Sleep(ctx, p.pause) {
+		query := p.query
+		if n++; p.path == "history/changes" && n%15 != 1 { // the page mostly asks only for new changes
+			query += "&since=" + time.Now().Add(-2*p.pause).UTC().Format(time.RFC3339)
+		}
+		_, err = c.client.Do(ctx, work.Request{Method: http.MethodGet, Path: "/holt/v1/" + p.path, Query: query})
 	}
 	return err
 }

@@ -55,7 +55,8 @@ func (b *bench) large(ctx context.Context) (err error) {
 	defer c.browser.Close()
 	err = c.logIn(link)
 	for round := 0; round < b.Rounds && err == nil; round++ {
-		err = errors.Join(c.watchRollout(ctx, without, 0), c.drawHome(ctx), c.watchRollout(ctx, with, consoles))
+		first := round % 2 // Events pile up, so a later rollout costs more
+		err = errors.Join(c.watchRollout(ctx, 1-first), c.watchRollout(ctx, first), c.drawHome(ctx))
 	}
 	return err
 }
@@ -111,8 +112,8 @@ func (c *cluster) rollOut(ctx context.Context, times int) error {
 	return c.nodes.Await(ctx, c.nodes.Gone, gone+int64(times*replicas))
 }
 
-func (c *cluster) watchRollout(ctx context.Context, column, consoles int) (err error) {
-	stop := c.openConsoles(ctx, consoles)
+func (c *cluster) watchRollout(ctx context.Context, column int) (err error) {
+	stop := c.openConsoles(ctx, []int{with: consoles, without: 0}[column])
 	defer func() { err = errors.Join(err, stop()) }()
 	begun := time.Now()
 	before, err := c.server.CPU()

@@ -29,7 +29,7 @@ type bench struct {
 func main() { harness.Main("console", run) }
 
 func run(ctx context.Context) (err error) {
-	b := &bench{table: &figures.Table{Name: "console", Columns: []string{with: "with", without: "without"}}}
+	b := &bench{Run: figures.Run{Rounds: 7}, table: &figures.Table{Name: "console", Columns: []string{with: "with", without: "without"}}}
 	if err := b.Parse(flag.CommandLine, os.Args[1:]); err != nil {
 		return err
 	}

@@ -80,6 +80,11 @@ func (q *query) set(name, value string) (ok bool, want string) {
 // scheduled matches the name that a CronJob gives a Job: its own name, and the minutes since 1970.
 var scheduled = regexp.MustCompile(`^(.+)-\d{8}$`)
 
+// rulesOut reports cheaply that a living pod is of another Deployment. Most events of a busy namespace are of such pods.
+func (q *query) rulesOut(v fsm.View, pod *fsm.Object) bool {
+	return q.app.Resource == "deployments.apps" && apps.Of(v, pod) != q.app
+}
+
 // selects reports whether a living or deleted pod belongs to the app. The app may be a ReplicaSet or a Job with an owner.
 func (q *query) selects(v fsm.View, pod podlogs.Pod) bool {
 	key := fsm.Key{Resource: pods, Namespace: pod.Namespace, Name: pod.Name}

@@ -85,7 +85,7 @@ func (s *stream) observe(v fsm.View, o *fsm.Object, deleted bool) {
 	key := sourceKey{pod.Spec.NodeName, described.ID}
 	src := s.sources[key]
 	if src == nil {
-		if key.node == "" || s.node != "" && s.node != key.node || !s.selects(v, described) || !s.mayRead(pod.Name) {
+		if key.node == "" || s.rulesOut(v, o) || s.node != "" && s.node != key.node || !s.selects(v, described) || !s.mayRead(pod.Name) {
 			return
 		}
 		src = s.add(key, waiting)
