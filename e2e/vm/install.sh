@@ -3,7 +3,7 @@
 
 : "${work:?}" "${here:?}" "${dist_holt:?}" # from run.sh
 
-default_steps() { echo archive kubectl repeat sockets site_process broken_upgrade upgrade reset deb rpm go_install reset join; }
+default_steps() { echo archive kubectl console history repeat sockets site_process broken_upgrade upgrade reset deb rpm go_install reset join; }
 
 # The files wait in /srv, as after a download.
 step_install() {
@@ -49,6 +49,35 @@ step_archive() { installs 'tar -xf holt.tar.gz' 'holt-*-amd64/install.sh'; }
 step_kubectl() {
 	prints ' Ready ' on 1 'kubectl get nodes'
 	prints machine-1 on 1 'holt __complete get node ""'
+}
+
+# The command that the installation prints gives a login from another machine.
+step_console() {
+	local link token
+	prints 'sudo holt console --link' cat "$work/archive.log"
+	link=$(on 1 'holt console --link')
+	token=$(curl -fsS --insecure --json "{\"code\": \"${link#*code=}\"}" "${link%/*}/login/redeem" | grep -oP '"token":"\K[^"]+')
+	prints machine-1 curl -fsS --insecure --oauth2-bearer "$token" "${link%/*}/api/v1/nodes"
+}
+
+keeps_a_deleted_pod() {
+	local pod
+	pod=$(kubectl get pods -l app=whoami -o 'jsonpath={.items[0].metadata.name}')
+	kubectl delete pod "$pod"
+	eventually prints 'listening on' on 1 "holt tail pod/$pod"
+	kubectl rollout status deployment/whoami --timeout=300s
+}
+
+history_files() { on 1 'find /var/lib/holt -type f \( -path "*/server/history/*" -o -path "*/agent/deleted-logs/*" \) | sort'; }
+
+# The server's flag also reaches the node. The step leaves new files for the reset to remove.
+step_history() {
+	keeps_a_deleted_pod
+	eventually prints 'deleted-logs.*history' history_files
+	on 1 'holt install --history=false'
+	eventually prints '^$' history_files
+	on 1 'holt install --history=true'
+	keeps_a_deleted_pod
 }
 
 main_pid() { on 1 'systemctl show -P MainPID holt@server'; }
