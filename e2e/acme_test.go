@@ -53,6 +53,16 @@ spec:
   - {name: wild, protocol: HTTPS, port: 443, hostname: "*.wild.test", tls: {certificateRefs: [{name: wild}]}}
 `
 
+// acmeConsole only asks for a certificate, so it has no backend.
+const acmeConsole = `
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: console}
+spec:
+  tls: [{hosts: [console.test], secretName: console}]
+  rules: [{host: console.test}]
+`
+
 // acmeScenario is a cluster with a CA in its network.
 type acmeScenario struct {
 	c  *harness.Cluster
@@ -63,7 +73,8 @@ type acmeScenario struct {
 
 func TestACME(t *testing.T) {
 	sideBySide(t, long)
-	s := &acmeScenario{c: ownCluster(t, harness.Size{Servers: 3, Agents: 3})}
+	s := &acmeScenario{c: ownCluster(t, harness.Size{Servers: 3, Agents: 3,
+		ServerFlags: map[string]string{"console-host": "console.test", "console-tls-secret": "acme/console"}})}
 	s.inDNS.Store(3)
 	address, err := s.c.Gateway()
 	testkit.Must(t, err)
@@ -71,7 +82,7 @@ func TestACME(t *testing.T) {
 		return netip.MustParseAddr(s.c.Agents()[crc32.ChecksumIEEE([]byte(host))%s.inDNS.Load()].Address)
 	}})
 	_ = t.Run("orders during faults", s.ordersDuringFaults) && t.Run("renewal under load", s.renewalUnderLoad) &&
-		t.Run("gateway", s.gateway) && t.Run("wildcard", s.wildcard) && t.Run("status", s.status)
+		t.Run("gateway", s.gateway) && t.Run("wildcard", s.wildcard) && t.Run("console", s.console) && t.Run("status", s.status)
 }
 
 func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
@@ -84,7 +95,7 @@ func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
 	s.create(t, manifest.String())
 	for _, agent := range agents {
 		testkit.Must(t, harness.Await(within(t, bound), agent.Name+" presents a self-signed certificate", func(ctx context.Context) error {
-			err := s.handshake(ctx, agent, "site-0.test")
+			err := s.handshake(ctx, agent.Address+":443", "site-0.test")
 			if _, ok := errors.AsType[*tls.CertificateVerificationError](err); !ok {
 				return fmt.Errorf("the handshake ends with: %v", err)
 			}
@@ -232,6 +243,15 @@ func (s *acmeScenario) wildcard(t *testing.T) {
 	}))
 }
 
+func (s *acmeScenario) console(t *testing.T) {
+	s.create(t, acmeConsole)
+	for _, server := range s.c.Servers() {
+		testkit.Must(t, harness.Await(within(t, bound), server.Name+" has the console's certificate", func(ctx context.Context) error {
+			return s.handshake(ctx, server.Address+":6444", "console.test")
+		}))
+	}
+}
+
 // status ends with one server, which is not the server of the current context.
 func (s *acmeScenario) status(t *testing.T) {
 	text := holt(t, "status", "--all", "--kubeconfig", s.c.Local.Kubeconfig())
@@ -246,7 +266,7 @@ func (s *acmeScenario) status(t *testing.T) {
 	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
 		var r overview.Report
 		testkit.Must(t, json.Unmarshal([]byte(holt(t, "status", "-o", "json", "--kubeconfig", s.c.Local.Kubeconfig())), &r))
-		if text = r.Text(false); !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+2 {
+		if text = r.Text(false); !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+3 {
 			return errors.New(text)
 		}
 		return nil
@@ -275,15 +295,15 @@ func (s *acmeScenario) awaitTrusted(t *testing.T, host string) {
 	t.Helper()
 	for _, agent := range s.c.Agents() {
 		testkit.Must(t, harness.Await(within(t, bound), agent.Name+" has the certificate of "+host, func(ctx context.Context) error {
-			return s.handshake(ctx, agent, host)
+			return s.handshake(ctx, agent.Address+":443", host)
 		}))
 	}
 }
 
-func (s *acmeScenario) handshake(ctx context.Context, agent localcluster.Host, host string) error {
+func (s *acmeScenario) handshake(ctx context.Context, address, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	conn, err := (&tls.Dialer{Config: &tls.Config{ServerName: host, RootCAs: s.ca.Roots}}).DialContext(ctx, "tcp", agent.Address+":443")
+	conn, err := (&tls.Dialer{Config: &tls.Config{ServerName: host, RootCAs: s.ca.Roots}}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}
