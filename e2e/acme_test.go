@@ -134,7 +134,7 @@ func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
 		testkit.Must(t, c.Local.Start(within(t, bound), agent.Name))
 	}
 	for i := range acmeHosts {
-		s.awaitTrusted(t, fmt.Sprintf("site-%d.test", i))
+		s.awaitTrusted(t, fmt.Sprintf("site-%d.test", i), s.c.Agents(), "443")
 	}
 	after, err := c.AwaitSameState(within(t, bound))
 	testkit.Must(t, err)
@@ -210,7 +210,7 @@ func (s *acmeScenario) renewalUnderLoad(t *testing.T) {
 
 func (s *acmeScenario) gateway(t *testing.T) {
 	s.create(t, acmeGateway)
-	s.awaitTrusted(t, "gateway.test")
+	s.awaitTrusted(t, "gateway.test", s.c.Agents(), "443")
 	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the Gateway has an Event", func(ctx context.Context) error {
 		if out, err := s.c.Kubectl(ctx, "events", "-n", "acme", "--for=gateway/secure"); !strings.Contains(out, "CertificateWildcard") {
 			return fmt.Errorf("the Events are %q: %v", out, err)
@@ -234,7 +234,7 @@ func (s *acmeScenario) wildcard(t *testing.T) {
 	}
 	testkit.Must(t, s.c.API.Create(t.Context(), secrets, s.ca.Names.Settings("home.test", "{home.test: {wildcard-namespaces: [acme]}}")))
 	s.create(t, strings.ReplaceAll(fmt.Sprintf(acmeIngress, acmeHosts), fmt.Sprintf("site-%d.test", acmeHosts), `"*.home.test"`))
-	s.awaitTrusted(t, "any.home.test")
+	s.awaitTrusted(t, "any.home.test", s.c.Agents(), "443")
 	testkit.Must(t, harness.Await(within(t, bound), "the record is removed", func(context.Context) error {
 		if left := s.ca.Names.TXT(); left != nil {
 			return fmt.Errorf("the DNS has %v", left)
@@ -245,11 +245,7 @@ func (s *acmeScenario) wildcard(t *testing.T) {
 
 func (s *acmeScenario) console(t *testing.T) {
 	s.create(t, acmeConsole)
-	for _, server := range s.c.Servers() {
-		testkit.Must(t, harness.Await(within(t, bound), server.Name+" has the console's certificate", func(ctx context.Context) error {
-			return s.handshake(ctx, server.Address+":6444", "console.test")
-		}))
-	}
+	s.awaitTrusted(t, "console.test", s.c.Servers(), "6444")
 }
 
 // status ends with one server, which is not the server of the current context.
@@ -291,11 +287,11 @@ func (s *acmeScenario) awaitIssued(t *testing.T, n int) {
 	}))
 }
 
-func (s *acmeScenario) awaitTrusted(t *testing.T, host string) {
+func (s *acmeScenario) awaitTrusted(t *testing.T, host string, machines []localcluster.Host, port string) {
 	t.Helper()
-	for _, agent := range s.c.Agents() {
-		testkit.Must(t, harness.Await(within(t, bound), agent.Name+" has the certificate of "+host, func(ctx context.Context) error {
-			return s.handshake(ctx, agent.Address+":443", host)
+	for _, machine := range machines {
+		testkit.Must(t, harness.Await(within(t, bound), machine.Name+" has the certificate of "+host, func(ctx context.Context) error {
+			return s.handshake(ctx, machine.Address+":"+port, host)
 		}))
 	}
 }
