@@ -139,6 +139,7 @@ func thePageFollowsLostMachines(s scene) {
 
 	tab.Load("/apps/shop/deployment/storefront")
 	tab.See("button:enabled", "Scale")
+	tab.See(".path", "storefront-") // loads later than the buttons, because the diagnosis waits for lost nodes
 	banners := []string{"no leader", "Disconnected. This is the state of"}
 	for i := range 3 {
 		if server := fmt.Sprint("server-", i+1); server != own {
