@@ -1,6 +1,10 @@
 package image
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/holt-project/holt/internal/imagefile"
+)
 
 var (
 	// ErrNotFound means that the registry, or the store, has no such image.
@@ -11,11 +15,11 @@ var (
 	// ErrInvalidName means that the reference cannot be parsed: Kubernetes' reason InvalidImageName.
 	ErrInvalidName = errors.New("invalid image name")
 	// ErrTooLarge means that the image exceeds Options.MaxUnpacked or Options.MaxEntries.
-	ErrTooLarge = errors.New("image too large")
+	ErrTooLarge = imagefile.ErrTooLarge
 	// ErrUnsafe means that a layer holds an entry that must not be unpacked.
 	ErrUnsafe = errors.New("unsafe layer")
 	// ErrCorrupt means that content does not match its digest or its size, or cannot be parsed.
-	ErrCorrupt = errors.New("corrupt image")
+	ErrCorrupt = imagefile.ErrCorrupt
 	// ErrPlatform means that the image has no variant for this node's operating system and processor.
 	ErrPlatform = errors.New("image is not for this platform")
 	// ErrInUse means that an image cannot be removed because it is mounted.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
+	"github.com/holt-project/holt/internal/imagefile"
 )
 
 var archiveSuffixes = []string{".tar", ".tar.gz", ".tgz", ".tar.zst", ".tzst"}
@@ -108,12 +108,12 @@ func (s *Store) ImportFile(ctx context.Context, path string) ([]Image, error) {
 
 // importArchive needs importing held.
 func (s *Store) importArchive(ctx context.Context, path string) ([]Image, error) {
-	t, err := openTar(ctx, path, s.dir.tmp(), s.opts.MaxUnpacked)
+	t, err := imagefile.OpenTar(ctx, path, s.dir.tmp(), s.opts.MaxUnpacked)
 	if err != nil {
 		return nil, fmt.Errorf("import %s: %w", path, err)
 	}
 	images, err := s.importTar(ctx, t)
-	if err := errors.Join(err, t.close()); err != nil {
+	if err := errors.Join(err, t.Close()); err != nil {
 		return images, fmt.Errorf("import %s: %w", path, err)
 	}
 	for _, img := range images {
@@ -122,17 +122,16 @@ func (s *Store) importArchive(ctx context.Context, path string) ([]Image, error)
 	return images, nil
 }
 
-func (s *Store) importTar(ctx context.Context, t *tarFile) ([]Image, error) {
+func (s *Store) importTar(ctx context.Context, t *imagefile.Archive) ([]Image, error) {
+	entries, docker, err := t.List()
+	if err != nil {
+		return nil, err
+	}
 	var plans []*plan
-	var err error
-	switch {
-	case t.has(ociv1.ImageLayoutFile) && t.has(ociv1.ImageIndexFile): // docker's newer archives are both
-		plans, err = planLayout(t)
-	case t.has(dockerManifestFile):
-		plans, err = planDocker(t)
-	default:
-		err = fmt.Errorf("%w: neither an OCI layout (oci-layout, index.json) nor a docker-save archive (%s)",
-			ErrCorrupt, dockerManifestFile)
+	if len(entries) > 0 {
+		plans, err = planLayout(t, entries)
+	} else {
+		plans, err = planDocker(t, docker)
 	}
 	if err != nil {
 		return nil, err

@@ -8,7 +8,6 @@ import (
 	"io"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/opencontainers/go-digest"
@@ -16,21 +15,18 @@ import (
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/imagefile"
 )
 
 const (
-	// maxMetadata bounds manifests, indexes and configurations; it is what registries accept.
-	maxMetadata = 4 << 20
+	maxMetadata = imagefile.MaxMetadata
 	// maxLayers is the kernel's bound on the lower folders of an overlay (OVL_MAX_STACK).
 	maxLayers = 500
 	// parallelLayers bounds the layers of one image that are fetched and unpacked at once.
 	parallelLayers = 3
 	// parallelAll bounds those of all images together: each takes some megabytes of memory.
 	parallelAll = 12
-
-	dockerManifest = "application/vnd.docker.distribution.manifest.v2+json"
-	dockerIndex    = "application/vnd.docker.distribution.manifest.list.v2+json"
-	dockerConfig   = "application/vnd.docker.container.image.v1+json"
 )
 
 // layerSource is where a layer comes from.
@@ -70,7 +66,7 @@ func newPlan(config []byte) (*plan, error) {
 	}
 	p := &plan{id: digest.FromBytes(config).String(), config: c.Config}
 	for _, d := range c.RootFS.DiffIDs {
-		if err := checkDigest(d); err != nil {
+		if err := imagefile.CheckDigest(d); err != nil {
 			return nil, err
 		}
 		p.layers = append(p.layers, layerSource{diffID: d})
@@ -79,18 +75,6 @@ func newPlan(config []byte) (*plan, error) {
 		p.chain = append(p.chain, id.String())
 	}
 	return p, nil
-}
-
-// checkDigest admits SHA-256 only: digests become names of files, and a second algorithm would give one layer
-// two of them.
-func checkDigest(d digest.Digest) error {
-	if err := d.Validate(); err != nil {
-		return fmt.Errorf("%w: digest %q: %w", ErrCorrupt, d, err)
-	}
-	if d.Algorithm() != digest.SHA256 {
-		return fmt.Errorf("%w: digest %q is not a sha256 one", ErrCorrupt, d)
-	}
-	return nil
 }
 
 // install unpacks what is missing of a plan, several layers at once, and writes the image's record.
@@ -148,59 +132,6 @@ func take(ctx context.Context, places chan struct{}) bool {
 	}
 }
 
-// manifest is an image manifest or an index, of OCI or docker: their forms agree.
-type manifest struct {
-	MediaType string             `json:"mediaType"`
-	Config    ociv1.Descriptor   `json:"config"`
-	Layers    []ociv1.Descriptor `json:"layers"`
-	Manifests []ociv1.Descriptor `json:"manifests"`
-}
-
-// parseManifest reads a document whose type the outside (a descriptor, a response header) gives. A document that
-// could be read as either kind is refused: which image it names must not depend on the reader (CVE-2021-41190).
-func parseManifest(data []byte, mediaType string) (m manifest, isIndex bool, err error) {
-	if err := json.Unmarshal(data, &m); err != nil {
-		return m, false, fmt.Errorf("%w: manifest: %w", ErrCorrupt, err)
-	}
-	switch mediaType {
-	case ociv1.MediaTypeImageIndex, dockerIndex:
-		isIndex = true
-	case ociv1.MediaTypeImageManifest, dockerManifest:
-	default:
-		return m, false, fmt.Errorf("%w: manifest of unsupported type %q", ErrCorrupt, mediaType)
-	}
-	if m.MediaType != "" && m.MediaType != mediaType {
-		return m, false, fmt.Errorf("%w: manifest says %q, its descriptor %q", ErrCorrupt, m.MediaType, mediaType)
-	}
-	if isIndex && (len(m.Layers) > 0 || m.Config.Digest != "") || !isIndex && len(m.Manifests) > 0 {
-		return m, false, fmt.Errorf("%w: manifest and index in one document", ErrCorrupt)
-	}
-	if !isIndex {
-		err = checkManifest(m)
-	}
-	return m, isIndex, err
-}
-
-func checkManifest(m manifest) error {
-	if t := m.Config.MediaType; t != ociv1.MediaTypeImageConfig && t != dockerConfig {
-		return fmt.Errorf("%w: not a container image: its configuration is of type %q", ErrCorrupt, t)
-	}
-	for _, d := range append([]ociv1.Descriptor{m.Config}, m.Layers...) {
-		if err := checkDigest(d.Digest); err != nil {
-			return err
-		}
-		if d.Size < 0 {
-			return fmt.Errorf("%w: blob %s has the size %d", ErrCorrupt, d.Digest, d.Size)
-		}
-	}
-	for _, d := range m.Layers {
-		if !strings.Contains(d.MediaType, "tar") || strings.Contains(d.MediaType, "encrypted") {
-			return fmt.Errorf("%w: layer %s has the unsupported type %q", ErrCorrupt, d.Digest, d.MediaType)
-		}
-	}
-	return nil
-}
-
 // choose picks the manifest for this node. Entries without a platform count only if there is nothing better:
 // their configuration will tell.
 func choose(entries []ociv1.Descriptor) (ociv1.Descriptor, error) {
@@ -213,14 +144,14 @@ func choose(entries []ociv1.Descriptor) (ociv1.Descriptor, error) {
 	if found < 0 {
 		return best, fmt.Errorf("%w: it has no variant for linux/%s", ErrPlatform, runtime.GOARCH)
 	}
-	return best, checkDigest(best.Digest)
+	return best, imagefile.CheckDigest(best.Digest)
 }
 
 // suits ranks an index entry for this node: negative means that it does not run here.
 func suits(d ociv1.Descriptor) int {
 	switch {
-	case d.Annotations["vnd.docker.reference.type"] != "":
-		return -1 // an attestation about an image
+	case imagefile.IsAttestation(d):
+		return -1
 	case d.Platform == nil:
 		return 0
 	case d.Platform.OS != "linux" || d.Platform.Architecture != runtime.GOARCH:

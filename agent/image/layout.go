@@ -2,33 +2,19 @@ package image
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
-)
 
-const (
-	// containerdName is how containerd and docker write an image's full name into a layout's index.
-	containerdName     = "io.containerd.image.name"
-	dockerManifestFile = "manifest.json"
+	"github.com/holt-project/holt/internal/imagefile"
 )
 
 // planLayout reads the images of an OCI layout that run here.
-func planLayout(t *tarFile) ([]*plan, error) {
-	data, err := t.read(ociv1.ImageIndexFile)
-	if err != nil {
-		return nil, err
-	}
-	var index manifest
-	if err := json.Unmarshal(data, &index); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrCorrupt, ociv1.ImageIndexFile, err)
-	}
+func planLayout(t *imagefile.Archive, entries []ociv1.Descriptor) ([]*plan, error) {
 	var plans []*plan
-	for _, d := range index.Manifests {
+	for _, d := range entries {
 		if suits(d) < 0 {
 			continue
 		}
@@ -39,20 +25,20 @@ func planLayout(t *tarFile) ([]*plan, error) {
 		plans = append(plans, p)
 	}
 	if len(plans) == 0 {
-		_, err := choose(index.Manifests)
+		_, err := choose(entries)
 		return nil, err
 	}
 	return plans, nil
 }
 
 // planDescriptor follows an entry of index.json: a manifest, or an index of one image's platforms.
-func planDescriptor(t *tarFile, d ociv1.Descriptor) (*plan, error) {
+func planDescriptor(t *imagefile.Archive, d ociv1.Descriptor) (*plan, error) {
 	top := d
-	data, err := t.readBlob(d)
+	data, err := t.ReadBlob(d)
 	if err != nil {
 		return nil, err
 	}
-	m, isIndex, err := parseManifest(data, d.MediaType)
+	m, isIndex, err := imagefile.ParseManifest(data, d.MediaType)
 	if err != nil {
 		return nil, err
 	}
@@ -60,17 +46,17 @@ func planDescriptor(t *tarFile, d ociv1.Descriptor) (*plan, error) {
 		if d, err = choose(m.Manifests); err != nil {
 			return nil, err
 		}
-		if data, err = t.readBlob(d); err != nil {
+		if data, err = t.ReadBlob(d); err != nil {
 			return nil, err
 		}
-		if m, isIndex, err = parseManifest(data, d.MediaType); err != nil {
+		if m, isIndex, err = imagefile.ParseManifest(data, d.MediaType); err != nil {
 			return nil, err
 		}
 		if isIndex {
 			return nil, fmt.Errorf("%w: an index within an index", ErrCorrupt)
 		}
 	}
-	config, err := t.readBlob(m.Config)
+	config, err := t.ReadBlob(m.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +73,7 @@ func planDescriptor(t *tarFile, d ociv1.Descriptor) (*plan, error) {
 	}
 	for i, l := range m.Layers {
 		p.layers[i].open = func(context.Context) (io.ReadCloser, error) {
-			r, err := t.open(blobPath(l.Digest))
+			r, err := t.File(imagefile.BlobPath(l.Digest))
 			if err != nil {
 				return nil, err
 			}
@@ -107,13 +93,7 @@ func (p *plan) checkLayers(n int) error {
 
 // layoutNames gives the names of an entry of index.json, with its digests where a repository is known.
 func layoutNames(top, chosen ociv1.Descriptor) ([]string, error) {
-	full := top.Annotations[containerdName]
-	if full == "" {
-		// By its definition this is a tag, but podman and others write full names.
-		if n := top.Annotations[ociv1.AnnotationRefName]; strings.ContainsAny(n, "/:") {
-			full = n
-		}
-	}
+	full := imagefile.Name(top)
 	if full == "" {
 		return nil, nil
 	}
@@ -133,25 +113,10 @@ func namesOf(ref name.Reference, digests ...string) []string {
 }
 
 // planDocker reads the images of a docker-save archive. Its layers are known by their diff IDs alone.
-func planDocker(t *tarFile) ([]*plan, error) {
-	data, err := t.read(dockerManifestFile)
-	if err != nil {
-		return nil, err
-	}
-	var images []struct {
-		Config   string
-		RepoTags []string
-		Layers   []string
-	}
-	if err := json.Unmarshal(data, &images); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrCorrupt, dockerManifestFile, err)
-	}
-	if len(images) == 0 {
-		return nil, fmt.Errorf("%w: %s names no image", ErrCorrupt, dockerManifestFile)
-	}
+func planDocker(t *imagefile.Archive, images []imagefile.DockerImage) ([]*plan, error) {
 	var plans []*plan
 	for _, img := range images {
-		config, err := t.read(img.Config)
+		config, err := t.Read(img.Config)
 		if err != nil {
 			return nil, err
 		}
@@ -164,7 +129,7 @@ func planDocker(t *tarFile) ([]*plan, error) {
 		}
 		for i, file := range img.Layers {
 			p.layers[i].open = func(context.Context) (io.ReadCloser, error) {
-				r, err := t.open(file)
+				r, err := t.File(file)
 				if err != nil {
 					return nil, err
 				}

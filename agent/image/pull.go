@@ -16,6 +16,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/imagefile"
 )
 
 // reportInterval is how often the log tells how far a pull is.
@@ -182,7 +184,7 @@ func (f *fetch) plan(ctx context.Context, named name.Reference) (*plan, error) {
 }
 
 // manifest fetches a document. Its type is that of the descriptor that led there, or what the registry says.
-func (f *fetch) manifest(ctx context.Context, ref name.Reference, mediaType string) (digest string, m manifest, isIndex bool, err error) {
+func (f *fetch) manifest(ctx context.Context, ref name.Reference, mediaType string) (digest string, m imagefile.Manifest, isIndex bool, err error) {
 	got, err := remote.Get(ref, remote.WithContext(ctx), remote.WithTransport(f.client.Transport))
 	if err != nil {
 		return "", m, false, err
@@ -190,12 +192,12 @@ func (f *fetch) manifest(ctx context.Context, ref name.Reference, mediaType stri
 	if mediaType == "" {
 		mediaType = string(got.MediaType)
 	}
-	m, isIndex, err = parseManifest(got.Manifest, mediaType)
+	m, isIndex, err = imagefile.ParseManifest(got.Manifest, mediaType)
 	return got.Digest.String(), m, isIndex, err
 }
 
 // expect notes how much is going to be transferred, and refuses too much.
-func (f *fetch) expect(m manifest) error {
+func (f *fetch) expect(m imagefile.Manifest) error {
 	if m.Config.Size > maxMetadata {
 		return fmt.Errorf("%w: configuration of %d bytes, the limit is %d", ErrTooLarge, m.Config.Size, maxMetadata)
 	}

@@ -2,8 +2,6 @@ package image
 
 import (
 	"archive/tar"
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,14 +13,11 @@ import (
 	"sync/atomic"
 
 	"github.com/containerd/containerd/v2/pkg/archive"
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
-)
 
-// maxZstdWindow bounds the decoder's memory; zstd's own command needs a flag to make or read more.
-const maxZstdWindow = 128 << 20
+	"github.com/holt-project/holt/internal/imagefile"
+)
 
 // budget is what is left of an image's bounds, for all its layers.
 type budget struct {
@@ -79,42 +74,11 @@ func (l bounded) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// decompress detects gzip and zstd by their first bytes, not by what a manifest or a file name says. The
-// reader must be closed; that does not close r.
-func decompress(r io.Reader) (plain io.ReadCloser, compressed bool, err error) {
-	buffered := bufio.NewReaderSize(r, 64<<10)
-	head, err := buffered.Peek(4)
-	if err != nil && err != io.EOF {
-		return nil, false, err
-	}
-	switch {
-	case bytes.HasPrefix(head, []byte{0x1f, 0x8b}):
-		z, err := gzip.NewReader(buffered)
-		if err != nil {
-			return nil, true, fmt.Errorf("%w: gzip: %w", ErrCorrupt, err)
-		}
-		return z, true, nil
-	case bytes.HasPrefix(head, []byte{0x28, 0xb5, 0x2f, 0xfd}), skippableFrame(head):
-		z, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
-		if err != nil {
-			return nil, true, fmt.Errorf("%w: zstd: %w", ErrCorrupt, err)
-		}
-		return z.IOReadCloser(), true, nil
-	}
-	return io.NopCloser(buffered), false, nil
-}
-
-// skippableFrame reports whether head begins a zstd frame of metadata, which pzstd writes first. Such frames have the
-// magic numbers 0x184D2A50 to 0x184D2A5F, in little endian.
-func skippableFrame(head []byte) bool {
-	return len(head) > 0 && head[0]&0xf0 == 0x50 && bytes.HasPrefix(head[1:], []byte{0x2a, 0x4d, 0x18})
-}
-
 // unpack writes a layer below root, which must be empty and private to the caller. It returns the digest of the
 // uncompressed layer, the bytes in its files, and the folders that it only passes. After an error nobody wants the rest of
 // r: cancel must make a read of it return.
 func (l *layers) unpack(ctx context.Context, cancel func(), root string, r io.Reader, spent *expense) (d digest.Digest, size int64, passed []string, err error) {
-	plain, _, err := decompress(r)
+	plain, _, err := imagefile.Decompress(r)
 	if err != nil {
 		return "", 0, nil, err
 	}

@@ -1,4 +1,4 @@
-package image
+package imagefile
 
 import (
 	"archive/tar"
@@ -9,9 +9,6 @@ import (
 	"os"
 	"path"
 	"strings"
-
-	"github.com/opencontainers/go-digest"
-	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // maxMembers bounds the files in an archive of images: a few per layer.
@@ -63,7 +60,7 @@ func (t *tarFile) inflate(ctx context.Context, tmp string, limit int64) error {
 	if !info.Mode().IsRegular() {
 		return fmt.Errorf("%w: not a regular file", ErrCorrupt)
 	}
-	plain, packed, err := decompress(t.file)
+	plain, packed, err := Decompress(t.file)
 	if err != nil {
 		return err
 	}
@@ -78,13 +75,7 @@ func (t *tarFile) inflate(ctx context.Context, tmp string, limit int64) error {
 	}
 	compressed := t.file
 	t.file, t.temp = out, true
-	in := bounded{readerFunc(func(p []byte) (int, error) {
-		if err := ctx.Err(); err != nil {
-			return 0, err
-		}
-		return plain.Read(p)
-	}), &expense{budget: newBudget(Options{MaxUnpacked: limit})}}
-	_, err = io.Copy(out, in)
+	err = Copy(ctx, out, plain, limit)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = fmt.Errorf("%w: it is truncated: %w", ErrCorrupt, err)
 	}
@@ -95,9 +86,21 @@ func (t *tarFile) inflate(ctx context.Context, tmp string, limit int64) error {
 	return err
 }
 
-type readerFunc func([]byte) (int, error)
-
-func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+// Copy copies until ctx ends, and fails after more than limit bytes.
+func Copy(ctx context.Context, to io.Writer, from io.Reader, limit int64) error {
+	for left := limit; ctx.Err() == nil; {
+		n, err := io.CopyN(to, from, min(left, 4<<20)+1)
+		switch left -= n; {
+		case left < 0:
+			return fmt.Errorf("%w: it exceeds the limit of %d bytes", ErrTooLarge, limit)
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		}
+	}
+	return ctx.Err()
+}
 
 // index notes where each member's content lies. The tar reader seeks over contents, so this is quick.
 func (t *tarFile) index() error {
@@ -142,11 +145,6 @@ func isSparse(hdr *tar.Header) bool {
 	return false
 }
 
-func (t *tarFile) has(name string) bool {
-	_, ok := t.members[name]
-	return ok
-}
-
 // open gives a member's content. Links are followed among the members, never in the file system.
 func (t *tarFile) open(name string) (*io.SectionReader, error) {
 	at := path.Clean(name)
@@ -156,36 +154,7 @@ func (t *tarFile) open(name string) (*io.SectionReader, error) {
 		m, ok = t.members[at]
 	}
 	if !ok || m.link != "" {
-		return nil, fmt.Errorf("%w: the archive has no file %s", ErrCorrupt, at)
+		return nil, fmt.Errorf("%w: the archive has %w %.200q", ErrCorrupt, ErrNoFile, at)
 	}
 	return io.NewSectionReader(t.file, m.offset, m.size), nil
-}
-
-// read gives a member of bounded size.
-func (t *tarFile) read(name string) ([]byte, error) {
-	r, err := t.open(name)
-	if err != nil {
-		return nil, err
-	}
-	if r.Size() > maxMetadata {
-		return nil, fmt.Errorf("%w: %s has %d bytes, the limit is %d", ErrTooLarge, name, r.Size(), maxMetadata)
-	}
-	return io.ReadAll(r)
-}
-
-func blobPath(d digest.Digest) string { return "blobs/" + d.Algorithm().String() + "/" + d.Encoded() }
-
-// readBlob gives a small blob of an OCI layout, verified.
-func (t *tarFile) readBlob(d ociv1.Descriptor) ([]byte, error) {
-	if err := checkDigest(d.Digest); err != nil {
-		return nil, err
-	}
-	data, err := t.read(blobPath(d.Digest))
-	if err != nil {
-		return nil, err
-	}
-	if got := digest.FromBytes(data); got != d.Digest {
-		return nil, fmt.Errorf("%w: blob %s has the digest %s", ErrCorrupt, d.Digest, got)
-	}
-	return data, nil
 }
