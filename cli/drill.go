@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/drill"
+	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3"
 )
@@ -35,11 +36,11 @@ so nothing of production runs twice. Its data is in memory, and goes with the co
 			if err != nil {
 				return err
 			}
-			bar := newProgressBar(cmd.ErrOrStderr())
-			defer bar.end()
-			return backup.Fetch(cmd.Context(), store, args[0], bar.show, func(path string) error {
-				report, err := drill.Run(cmd.Context(), path, ring, servers, bar.show)
-				bar.end()
+			bar := progress.New(cmd.ErrOrStderr())
+			defer bar.End()
+			return backup.Fetch(cmd.Context(), store, args[0], bar.Show, func(path string) error {
+				report, err := drill.Run(cmd.Context(), path, ring, servers, bar.Show)
+				bar.End()
 				switch {
 				case err != nil:
 					return fmt.Errorf("%s: %w", args[0], err)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server/backup"
@@ -44,24 +45,24 @@ func oneFile(cmd *cobra.Command, args []string) error {
 }
 
 // backupClient makes a client that shows its progress in bar.
-func backupClient(c *client.Client, bar *progressBar) *backup.Client {
+func backupClient(c *client.Client, bar *progress.Bar) *backup.Client {
 	v := backup.NewClient(c)
-	v.Progress = bar.show
-	v.Repeating = func(cause error) { bar.note("the restore begins again: " + cause.Error()) }
+	v.Progress = bar.Show
+	v.Repeating = func(cause error) { bar.Note("the restore begins again: " + cause.Error()) }
 	return v
 }
 
 // readBackup calls read with the content of a file or of an object in S3, and shows the progress as step.
 func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read func(io.Reader) error) error {
-	bar := newProgressBar(cmd.ErrOrStderr())
-	defer bar.end()
-	return backup.Fetch(cmd.Context(), store, source, bar.show, func(path string) error {
+	bar := progress.New(cmd.ErrOrStderr())
+	defer bar.End()
+	return backup.Fetch(cmd.Context(), store, source, bar.Show, func(path string) error {
 		f, err := os.Open(path)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		return read(backup.Progress(bar.show).File(step, f))
+		return read(backup.Progress(bar.Show).File(step, f))
 	})
 }
 
@@ -80,9 +81,9 @@ With --plain it is not sealed: the file shows all Secrets.`,
 		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
-				bar := newProgressBar(cmd.ErrOrStderr())
+				bar := progress.New(cmd.ErrOrStderr())
 				h, err := backupClient(c, bar).SaveTo(cmd.Context(), store, args[0], plain, force)
-				if bar.end(); err != nil {
+				if bar.End(); err != nil {
 					return err
 				}
 				if h.Key != "" {
@@ -214,12 +215,12 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 			}
 			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
 				var a backup.Answer
-				bar := newProgressBar(cmd.ErrOrStderr())
-				err := backup.Fetch(cmd.Context(), store, args[0], bar.show, func(path string) (err error) {
+				bar := progress.New(cmd.ErrOrStderr())
+				err := backup.Fetch(cmd.Context(), store, args[0], bar.Show, func(path string) (err error) {
 					a, err = backupClient(c, bar).Restore(cmd.Context(), path, ring)
 					return err
 				})
-				if bar.end(); err != nil {
+				if bar.End(); err != nil {
 					return err
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored %d objects of revision %d, kept %d; the cluster's revision was %d and is %d\n",

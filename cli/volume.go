@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/volumesnapshotapi"
@@ -45,9 +46,9 @@ func volumeCommand(cmd *cobra.Command, run func(ctx context.Context, c volumeCal
 			return err
 		}
 		defer api.Close()
-		bar := newProgressBar(cmd.ErrOrStderr())
-		defer bar.end()
-		c := volumeCall{Cluster: volume.Cluster{API: api, Note: bar.note, Progress: bar.show}, namespace: cmp.Or(namespace, current, "default")}
+		bar := progress.New(cmd.ErrOrStderr())
+		defer bar.End()
+		c := volumeCall{Cluster: volume.Cluster{API: api, Note: bar.Note, Progress: bar.Show}, namespace: cmp.Or(namespace, current, "default")}
 		if len(args) > 0 {
 			c.claim = strings.TrimPrefix(strings.TrimPrefix(args[0], "pvc/"), "persistentvolumeclaim/")
 			if len(validation.IsDNS1123Subdomain(c.claim)) > 0 {

@@ -1,4 +1,4 @@
-package cli
+package progress
 
 import (
 	"fmt"
@@ -18,8 +18,8 @@ const (
 	plainRefresh = 5 * time.Second
 )
 
-// progressBar shows how far a transfer is. A short transfer shows nothing. Any goroutine may call its methods.
-type progressBar struct {
+// Bar shows how far a transfer is. A short transfer shows nothing. Any goroutine may call its methods.
+type Bar struct {
 	out      io.Writer
 	terminal bool
 
@@ -28,8 +28,9 @@ type progressBar struct {
 	drawn, ended bool
 }
 
-func newProgressBar(out io.Writer) *progressBar {
-	b := &progressBar{out: out, last: time.Now()}
+// New returns a bar that writes to out.
+func New(out io.Writer) *Bar {
+	b := &Bar{out: out, last: time.Now()}
 	if f, ok := out.(*os.File); ok {
 		_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
 		b.terminal = err == nil
@@ -37,8 +38,8 @@ func newProgressBar(out io.Writer) *progressBar {
 	return b
 }
 
-// show is a backup.Progress.
-func (b *progressBar) show(step string, done, total int64) {
+// Show is a backup.Progress.
+func (b *Bar) Show(step string, done, total int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if since := time.Since(b.last); b.ended || since < barRefresh || !b.terminal && since < plainRefresh {
@@ -59,23 +60,23 @@ func (b *progressBar) show(step string, done, total int64) {
 	}
 }
 
-// note prints a line above the bar.
-func (b *progressBar) note(line string) {
+// Note prints a line above the bar.
+func (b *Bar) Note(line string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.eraseLocked()
 	fmt.Fprintln(b.out, line)
 }
 
-// end erases the bar, and shows nothing afterwards.
-func (b *progressBar) end() {
+// End erases the bar, and shows nothing afterwards.
+func (b *Bar) End() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.eraseLocked()
 	b.ended = true
 }
 
-func (b *progressBar) eraseLocked() {
+func (b *Bar) eraseLocked() {
 	if b.drawn {
 		fmt.Fprint(b.out, "\r\x1b[K")
 	}

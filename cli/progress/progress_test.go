@@ -1,4 +1,4 @@
-package cli
+package progress
 
 import (
 	"strings"
@@ -14,17 +14,17 @@ func TestProgress(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
-			bar := newProgressBar(&out)
+			bar := New(&out)
 			bar.terminal = terminal
-			bar.show("too early", 0, 0)
+			bar.Show("too early", 0, 0)
 			time.Sleep(plainRefresh)
-			bar.show("saving", 3<<20, 0)
-			bar.show("too soon", 0, 0)
+			bar.Show("saving", 3<<20, 0)
+			bar.Show("too soon", 0, 0)
 			time.Sleep(plainRefresh)
-			bar.show("restoring", 4<<20, 8<<20)
-			bar.end()
+			bar.Show("restoring", 4<<20, 8<<20)
+			bar.End()
 			time.Sleep(plainRefresh)
-			bar.show("too late", 0, 0)
+			bar.Show("too late", 0, 0)
 			if out.String() != want {
 				t.Errorf("got %q, want %q", out.String(), want)
 			}
