@@ -41,6 +41,7 @@ type Client struct {
 	http *http.Client
 	// upgrades speaks only HTTP/1.1, which WebSockets need. It is nil in a client of NewFollowing.
 	upgrades *http.Client
+	tls      *tls.Config // nil in a client of NewFollowing
 	agent    string
 }
 
@@ -61,6 +62,7 @@ func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
 func NewPatient(servers []string, tls *tls.Config, userAgent string, patience time.Duration) (*Client, error) {
 	c, err := newClient(servers, NewTransport(tls, patience), userAgent)
 	if err == nil {
+		c.tls = tls
 		c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, patience), CheckRedirect: noRedirect}
 	}
 	return c, err
@@ -241,12 +243,8 @@ func (c *Client) Send(ctx context.Context, r Request) (*http.Response, error) {
 		if err == nil {
 			return resp, nil
 		}
-		if c.Login != nil && apierrors.IsUnauthorized(err) {
-			c.Login.Refused()
-			return nil, fmt.Errorf("%w: the kubeconfig's credentials are expired, revoked or wrong; log in again", err)
-		}
-		if c.Login != nil && IsUnknownAuthority(err) {
-			return nil, fmt.Errorf("%w: after holt rotate, use the new kubeconfig, or copy a server's admin.kubeconfig again", err)
+		if refusal := c.refusedLogin(err); refusal != nil {
+			return nil, refusal
 		}
 		var status apierrors.APIStatus
 		if errors.As(err, &status) && !unavailable(status) {
@@ -266,6 +264,18 @@ func (c *Client) Send(ctx context.Context, r Request) (*http.Response, error) {
 		}
 	}
 	return nil, errs
+}
+
+// refusedLogin adds the next step to err if a server has refused the Login. Otherwise it returns nil.
+func (c *Client) refusedLogin(err error) error {
+	if c.Login != nil && apierrors.IsUnauthorized(err) {
+		c.Login.Refused()
+		return fmt.Errorf("%w: the kubeconfig's credentials are expired, revoked or wrong; log in again", err)
+	}
+	if c.Login != nil && IsUnknownAuthority(err) {
+		return fmt.Errorf("%w: after holt rotate, use the new kubeconfig, or copy a server's admin.kubeconfig again", err)
+	}
+	return nil
 }
 
 // unavailable is the answer of a server that did nothing.
