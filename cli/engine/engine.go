@@ -1,0 +1,98 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// answerTimeout bounds a question to an engine, whose daemon or virtual machine may hang.
+	answerTimeout = 30 * time.Second
+	// maxMessage bounds what an error keeps of an engine's output.
+	maxMessage = 2000
+)
+
+// names has the engines in the order of preference.
+var names = []string{"docker", "podman", "buildah"}
+
+// Engine is an installed program that builds and keeps images.
+type Engine struct {
+	// Name is docker, podman or buildah.
+	Name string
+	Path string
+}
+
+// Find returns the named engine if it works. Without a name it returns the first engine that works.
+func Find(ctx context.Context, name string) (Engine, error) {
+	return first(ctx, name, "no container engine works: install or start Docker, Podman or Buildah",
+		func(Engine) []string { return []string{"info"} })
+}
+
+// FindImage is like Find, but the engine must have the image.
+func FindImage(ctx context.Context, name, image string) (Engine, error) {
+	return first(ctx, name, fmt.Sprintf("no container engine has the image %q: build or pull it first", image), func(e Engine) []string {
+		switch {
+		case e.hasList(ctx, image):
+			return []string{"info"}
+		case e.Name == "buildah":
+			return []string{"images", "--", image}
+		}
+		return []string{"image", "inspect", "--", image}
+	})
+}
+
+// first returns the first engine in which the command of probe succeeds. Its error has the failure, and each engine's reason.
+func first(ctx context.Context, name, failure string, probe func(Engine) []string) (Engine, error) {
+	candidates := names
+	if slices.Contains(names, name) {
+		candidates = []string{name}
+	} else if name != "" {
+		return Engine{}, fmt.Errorf("%q is not an engine: choose docker, podman or buildah", name)
+	}
+	for _, name := range candidates {
+		path, err := exec.LookPath(name)
+		e := Engine{name, path}
+		if err != nil {
+			err = errors.New(name + " is not installed")
+		} else if err = e.ask(ctx, probe(e)...); err == nil || ctx.Err() != nil {
+			return e, err
+		}
+		failure += "\n  " + err.Error()
+	}
+	return Engine{}, errors.New(failure)
+}
+
+// ask runs a short command for its exit code.
+func (e Engine) ask(ctx context.Context, args ...string) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("%s does not answer within %s", e.Name, answerTimeout))
+	defer cancel()
+	return e.runQuietly(ctx, exec.CommandContext(ctx, e.Path, args...))
+}
+
+// runQuietly runs a command of the engine. The engine's messages appear only in the error.
+func (e Engine) runQuietly(ctx context.Context, cmd *exec.Cmd) error {
+	var message lastBytes
+	cmd.Stderr, cmd.WaitDelay = &message, time.Second
+	err := cmd.Run()
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err == nil, errors.Is(err, exec.ErrWaitDelay): // a child, such as ssh, may keep the pipe
+		return nil
+	}
+	return fmt.Errorf("%s: %s (%w)", e.Name, strings.Join(strings.Fields(string(message)), " "), err)
+}
+
+// lastBytes keeps the end of an output.
+type lastBytes []byte
+
+func (b *lastBytes) Write(p []byte) (int, error) {
+	*b = append(*b, p...)
+	*b = (*b)[max(0, len(*b)-maxMessage):]
+	return len(p), nil
+}

@@ -1,0 +1,110 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/cli/engine"
+	"github.com/holt-project/holt/cli/push"
+)
+
+type pushOptions struct{ kubeconfig, namespace, engine string }
+
+func newPush() *cobra.Command {
+	var o pushOptions
+	cmd := &cobra.Command{
+		Use:   "push SOURCE [NAME[:TAG]]",
+		Short: "Send an image to the cluster's servers, without a registry",
+		Long: `Send an image to the cluster's servers, without a registry.
+
+SOURCE is an image in your Docker, Podman or Buildah, an archive, the folder of an OCI layout, or - for an archive on stdin.
+NAME and TAG default to the last part of the image's own name. Only the layers that the namespace lacks are sent.
+The command prints the name for a pod: holt.local/NAMESPACE/NAME:TAG@DIGEST. Only pods of that namespace can use the image.`,
+		Example: `  holt push shop:1
+  holt push ./shop.tar shop:2 -n staging`,
+		Args: cobra.RangeArgs(1, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := o.run(cmd, args[0], cmp.Or(args[1:]...))
+			if err != nil && cmd.Context().Err() != nil {
+				return errors.New("the push is interrupted: repeat the command to send the remaining layers")
+			}
+			return err
+		},
+	}
+	kubeconfigFlag(cmd, &o.kubeconfig)
+	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "", "the image's namespace (default: that of the kubeconfig's context)")
+	cmd.Flags().StringVar(&o.engine, "engine", "", "docker, podman or buildah (default: the first that has the image)")
+	return cmd
+}
+
+func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
+	ctx, stderr := cmd.Context(), cmd.ErrOrStderr()
+	source, err := o.source(ctx, from)
+	if err != nil {
+		return err
+	}
+	if source.Engine.Name != "" {
+		name = cmp.Or(name, push.ShortName(from))
+		fmt.Fprintf(stderr, "Reading %q from %s\n", from, source.Engine.Name)
+	}
+	// A wrong name and an unreachable cluster fail before the image is read, which takes long.
+	if _, err := push.Target(name, o.namespace, ""); name != "" && err != nil {
+		return err
+	}
+	c, contextNamespace, err := connectAll(ctx, o.kubeconfig)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	pusher := push.New(c, stderr)
+	if _, err := pusher.Platforms(ctx); err != nil {
+		return err
+	}
+	source.Progress = stderr
+	img, err := push.Open(ctx, source)
+	if err != nil {
+		return err
+	}
+	defer img.Close()
+	if name = cmp.Or(name, push.ShortName(img.Name())); name == "" {
+		return errors.New("the image has no name: give NAME[:TAG] after the source")
+	}
+	to, err := push.Target(name, o.namespace, contextNamespace)
+	if err != nil {
+		return err
+	}
+	result, err := pusher.Push(ctx, img, to)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(stderr, "Sent %d of %d layers, %.1f MiB\n", result.SentLayers, result.Layers, float64(result.SentBytes)/(1<<20))
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), result.Reference)
+	return err
+}
+
+func (o pushOptions) source(ctx context.Context, from string) (push.Source, error) {
+	if o.engine == "" && isImagePath(from) {
+		return push.Source{Name: from}, nil
+	}
+	e, err := engine.FindImage(ctx, o.engine, from)
+	return push.Source{Engine: e, Name: from}, err
+}
+
+// isImagePath tells a path from an image's name. It is not enough that the path exists: a program and its folder often have the image's name.
+func isImagePath(from string) bool {
+	if _, err := os.Stat(filepath.Join(from, "oci-layout")); err == nil {
+		return true
+	}
+	switch filepath.Ext(from) {
+	case ".tar", ".gz", ".tgz", ".zst", ".tzst", ".oci":
+		return true
+	}
+	return from == "-" || strings.HasPrefix(from, ".") || filepath.IsAbs(from)
+}

@@ -1,0 +1,110 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/go-digest"
+
+	"github.com/holt-project/holt/internal/imagefile"
+)
+
+// Image is an image that is ready to be pushed.
+type Image struct {
+	tmp     string
+	archive *imagefile.Archive
+
+	name      string
+	variants  []*variant
+	layers    map[digest.Digest]*layer // by diff ID
+	index     *document                // the source's index, if all its entries are variants
+	manifests []document               // in the order of the push; the tag names the last
+	notes     []string                 // what is left out
+}
+
+// Open reads an image, and compresses its layers. The caller closes the image.
+func Open(ctx context.Context, source Source) (*Image, error) {
+	tmp, err := os.MkdirTemp("", "holt-push-")
+	if err != nil {
+		return nil, err
+	}
+	img := &Image{tmp: tmp, layers: map[digest.Digest]*layer{}}
+	if err := img.load(ctx, source); err != nil {
+		img.Close()
+		return nil, fmt.Errorf("read %q: %w", source.Name, err)
+	}
+	return img, nil
+}
+
+func (img *Image) load(ctx context.Context, source Source) (err error) {
+	if img.archive, err = source.open(ctx, img.tmp); err != nil {
+		return err
+	}
+	if err := img.readVariants(); err != nil {
+		return err
+	}
+	if err := img.packLayers(ctx, cmp.Or(source.Progress, io.Discard)); err != nil {
+		return err
+	}
+	return img.writeManifests()
+}
+
+// Digest is the digest that the image has on the servers.
+func (img *Image) Digest() string {
+	return img.manifests[len(img.manifests)-1].descriptor().Digest.String()
+}
+
+// Name is the name that the archive gives the image. It may be empty, and is not validated.
+func (img *Image) Name() string { return img.name }
+
+// Close removes the temporary files. It has no error, because the files are only copies.
+func (img *Image) Close() {
+	for _, l := range img.layers {
+		if l.packed != nil {
+			_ = l.packed.Close()
+		}
+	}
+	if img.archive != nil {
+		_ = img.archive.Close()
+	}
+	_ = os.RemoveAll(img.tmp)
+}
+
+// blobs returns each layer and each configuration once.
+func (img *Image) blobs() []blob {
+	var all []blob
+	for _, v := range img.variants {
+		all = append(all, v.config.blob())
+	}
+	for _, l := range img.layers {
+		all = append(all, l.blob)
+	}
+	// The largest blobs begin first, so that the parallel uploads end together.
+	slices.SortFunc(all, func(a, b blob) int { return cmp.Compare(b.content.Size(), a.content.Size()) })
+	return all
+}
+
+// fit fails if the image runs on no platform of the nodes, and warns if it runs only on some. A cluster without nodes takes any image.
+func (img *Image) fit(nodes []string) (warning string, err error) {
+	var own []string
+	for _, v := range img.variants {
+		if v.platform.Architecture == "" { // every agent accepts it
+			return "", nil
+		}
+		own = append(own, cmp.Or(v.platform.OS, "linux")+"/"+v.platform.Architecture)
+	}
+	unfit := slices.DeleteFunc(slices.Clone(nodes), func(p string) bool { return slices.Contains(own, p) })
+	if len(unfit) == 0 {
+		return "", nil
+	}
+	advice := fmt.Sprintf("build it with --platform %q", strings.Join(nodes, ","))
+	if len(unfit) == len(nodes) {
+		return "", fmt.Errorf("the image is for %.200q, and fits no node: %s", strings.Join(own, ","), advice)
+	}
+	return fmt.Sprintf("Warning: the image does not run on the nodes with %q: %s", strings.Join(unfit, ","), advice), nil
+}

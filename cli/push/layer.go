@@ -1,0 +1,110 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/opencontainers/go-digest"
+	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/holt-project/holt/cli/progress"
+	"github.com/holt-project/holt/internal/imagefile"
+)
+
+// parallel bounds the layers that are compressed or sent at once.
+const parallel = 4
+
+// blob is content as the servers keep it.
+type blob struct {
+	mediaType string
+	digest    digest.Digest
+	content   *io.SectionReader
+}
+
+func (b blob) descriptor() ociv1.Descriptor {
+	return ociv1.Descriptor{MediaType: b.mediaType, Digest: b.digest, Size: b.content.Size()}
+}
+
+func (b blob) reader() io.Reader { return io.NewSectionReader(b.content, 0, b.content.Size()) }
+
+// layer is the source's file until pack, which completes or replaces the blob.
+type layer struct {
+	blob
+	diffID digest.Digest
+	packed *os.File // nil if the source's file is compressed
+}
+
+func (img *Image) packLayers(ctx context.Context, out io.Writer) error {
+	m := &meter{bar: progress.New(out), step: "compressing"}
+	defer m.bar.End()
+	for _, l := range img.layers {
+		m.total += l.content.Size()
+	}
+	return inParallel(ctx, slices.Collect(maps.Values(img.layers)), func(ctx context.Context, l *layer) error { return l.pack(ctx, img.tmp, m) })
+}
+
+// pack makes the blob compressed, with a known digest.
+func (l *layer) pack(ctx context.Context, tmp string, m *meter) error {
+	head := make([]byte, 4)
+	n, _ := l.content.ReadAt(head, 0) // the next read has the same error
+	l.mediaType = imagefile.LayerType(head[:n])
+	content := io.TeeReader(l.reader(), m)
+	switch {
+	case l.mediaType == ociv1.MediaTypeImageLayer:
+		return l.compress(ctx, content, tmp)
+	case l.digest == "":
+		return l.hash(ctx, content)
+	}
+	m.add(l.content.Size())
+	return nil // the server verifies the digest
+}
+
+// compress must keep its settings: with others every layer gets a new digest, and is sent again.
+func (l *layer) compress(ctx context.Context, plain io.Reader, tmp string) (err error) {
+	if l.packed, err = os.CreateTemp(tmp, "layer-"); err != nil {
+		return err
+	}
+	sum := digest.SHA256.Digester()
+	encoder, err := zstd.NewWriter(io.MultiWriter(l.packed, sum.Hash()), zstd.WithEncoderLevel(zstd.SpeedFastest),
+		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(l.copyVerified(ctx, encoder, plain), encoder.Close()); err != nil {
+		return err
+	}
+	size, err := l.packed.Seek(0, io.SeekCurrent)
+	l.blob = blob{ociv1.MediaTypeImageLayerZstd, sum.Digest(), io.NewSectionReader(l.packed, 0, size)}
+	return err
+}
+
+// hash finds the digest of a compressed layer in Docker's older form, which names only diff IDs.
+func (l *layer) hash(ctx context.Context, compressed io.Reader) error {
+	sum := digest.SHA256.Digester()
+	plain, _, err := imagefile.Decompress(io.TeeReader(compressed, sum.Hash()))
+	if err != nil {
+		return err
+	}
+	defer plain.Close()
+	err = l.copyVerified(ctx, io.Discard, plain)
+	l.digest = sum.Digest()
+	return err
+}
+
+// copyVerified checks the diff ID. Otherwise a damaged layer would get a valid digest, and fail only on the nodes.
+func (l *layer) copyVerified(ctx context.Context, to io.Writer, plain io.Reader) error {
+	sum := digest.SHA256.Digester()
+	if err := imagefile.Copy(ctx, io.MultiWriter(to, sum.Hash()), plain, maxArchive); err != nil {
+		return err
+	}
+	if sum.Digest() != l.diffID {
+		return fmt.Errorf("%w: the layer %.80q has the digest %s: save the image again", imagefile.ErrCorrupt, l.diffID, sum.Digest())
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package push
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/holt-project/holt/internal/contract/images"
+)
+
+// Target reads NAME[:TAG], or the whole name for a pod. The namespace is the user's choice, and may be empty.
+// The fallback counts if neither the user nor the name has a namespace.
+func Target(name, namespace, fallback string) (to images.Reference, err error) {
+	if strings.Contains(name, "@") {
+		return to, errors.New("a push sets a tag, not a digest: give NAME[:TAG] after the source")
+	}
+	if rest, ok := strings.CutPrefix(name, images.Host+"/"); ok {
+		if to.Namespace, name, ok = strings.Cut(rest, "/"); !ok {
+			return to, fmt.Errorf("a pushed image has a namespace: write %s/NAMESPACE/NAME, or only NAME", images.Host)
+		}
+		if namespace != "" && namespace != to.Namespace {
+			return to, fmt.Errorf("the name has the namespace %q, but -n says %q: give only one", to.Namespace, namespace)
+		}
+	}
+	to.Namespace = cmp.Or(to.Namespace, namespace, fallback, "default")
+	var tagged bool
+	if to.Name, to.Tag, tagged = strings.Cut(name, ":"); tagged && to.Tag == "" {
+		return to, fmt.Errorf("%.80q has an empty tag: write a tag after the colon", name)
+	}
+	to.Tag = cmp.Or(to.Tag, "latest")
+	return to, to.Validate()
+}
+
+// ShortName drops the registry and the account from an image's name, unless it is the name of a pushed image.
+func ShortName(image string) string {
+	if _, ok := images.Parse(image); ok {
+		return image
+	}
+	return image[strings.LastIndex(image, "/")+1:]
+}
