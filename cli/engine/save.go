@@ -9,7 +9,8 @@ import (
 )
 
 // saved is the name of Save's result. Engines get it as a relative path, because they end a path at a colon.
-const saved = "image"
+// The dot keeps a remote Podman from taking it for an image in a registry.
+const saved = "./image"
 
 // Save writes an image with all its platforms into dir, and returns the path of the archive or OCI layout.
 // The caller removes dir, also after an error.
@@ -31,6 +32,9 @@ func (e Engine) Save(ctx context.Context, image, dir string) (string, error) {
 
 // saveByStdout also works with an engine that has its own temporary folder, such as Docker from a snap.
 func (e Engine) saveByStdout(ctx context.Context, image, path string) error {
+	if e.Name == "docker" && e.ask(ctx, "image", "inspect", "--", image+":latest") == nil {
+		image += ":latest" // without a tag Docker saves all tags
+	}
 	file, err := os.Create(path)
 	if err != nil {
 		return err
