@@ -60,6 +60,9 @@ func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"nonsense", "unknown command"},
 		{"token nonsense", "unknown command"},
+		{"push", "1 and 2 arg(s)"},
+		{"push shop.tar Shop", "not a valid name"},
+		{"push shop --engine rkt", "choose docker, podman or buildah"},
 		{"volume nonsense", "unknown command"},
 		{"volume list -o yaml", "only format is json"},
 		{"volume move data", "--to"},

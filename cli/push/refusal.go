@@ -49,9 +49,6 @@ func answerError(resp *http.Response, body []byte) error {
 	_ = json.Unmarshal(body, &answer) // a proxy may answer in any form
 	first := answer.Errors[0]
 	message := cmp.Or(first.Message, answer.Message, fmt.Sprintf("the server answers %d %s", status, http.StatusText(status)))
-	if first.Code == transport.DigestInvalidErrorCode {
-		message += "; the source is damaged, so save the image again"
-	}
 	return refusal{status, first.Code, diff.Printable(fmt.Sprintf("%.2000s", message))}
 }
 
