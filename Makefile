@@ -37,7 +37,7 @@ KUBECTL    := bin/kubectl --kubeconfig $(KUBECONFIG)
 # What the shim needs to build: a C compiler, a static libc and libseccomp.
 BUILD_PACKAGES := gcc libc6-dev libseccomp-dev pkg-config
 # What the tests look at the machine with. Holt itself executes none of it.
-TEST_PACKAGES  := iproute2 nftables iptables procps e2fsprogs xfsprogs dbus-daemon curl minisign
+TEST_PACKAGES  := iproute2 nftables iptables procps e2fsprogs xfsprogs dbus-daemon curl minisign podman buildah
 
 # $(call install,PACKAGES): asks apt only for what is missing, so that a machine without a network can build again.
 define install
@@ -97,6 +97,7 @@ run: build images kubectl ## start a local cluster of SERVERS=3 and AGENTS=2, an
 		echo 'make: there is a local cluster, but it does not answer; make down removes it, then make run again' >&2; \
 		exit 1; \
 	fi
+	bin/holt push --kubeconfig $(KUBECONFIG) bin/images/whoami.tar
 	$(KUBECTL) apply -f examples/
 	$(KUBECTL) rollout status deployment/whoami --timeout=180s
 	@address=$$($(KUBECTL) get nodes -o jsonpath='{.items[0].status.addresses[?(@.type=="InternalIP")].address}'); \
@@ -105,7 +106,8 @@ run: build images kubectl ## start a local cluster of SERVERS=3 and AGENTS=2, an
 		'  kubectl get pods -o wide' \
 		"  curl http://$$address:30080/                   # again: another pod answers" \
 		'  kubectl scale deployment whoami --replicas=5' \
-		'  kubectl set image deployment/whoami whoami=holt.local/whoami:2' \
+		'  holt push bin/images/whoami-2.tar' \
+		'  kubectl set image deployment/whoami whoami=holt.local/default/whoami:2' \
 		'  kubectl rollout undo deployment/whoami' \
 		'  holt hosts                                      # who leads?' \
 		'  holt host kill server-1                         # a power cut; then: holt host start server-1' \

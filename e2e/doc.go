@@ -26,6 +26,7 @@
 //
 //	NAMESPACE, CLUSTER        the names of its namespace and of its local cluster
 //	EXAMPLES, KUBECTL         the folders of the examples and of kubectl
+//	WHOAMI                    examples/whoami.yaml with the imported image
 //	NODE1, NODE2              the agents' addresses
 //	MANIFESTS, RUN1           the first agent's folder of static pods, and its --run-dir
 //	SERVER1, URL1             the first server's address and URL

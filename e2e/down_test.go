@@ -61,6 +61,7 @@ func TestDownLeavesNothing(t *testing.T) {
 					t.Fatalf("kubectl %s: %v\n%s", strings.Join(args, " "), err, out)
 				}
 			}
+			holt(t, "push", "--kubeconfig", kubeconfig, filepath.Join(programs.Images, "whoami.tar"))
 			run("apply", "-f", programs.Examples)
 			run("rollout", "status", "deployment/whoami", "--timeout=60s")
 			var hosts []localcluster.Host

@@ -155,16 +155,23 @@ func kubectl(t *testing.T, c *harness.Cluster, args ...string) string {
 	return out
 }
 
+// writeWhoami copies the example, and replaces pairs of texts. The copy names the imported image, which works in every
+// namespace and with released binaries.
+func writeWhoami(file string, pairs ...string) error {
+	manifest, err := os.ReadFile(programs.Examples + "/whoami.yaml")
+	if err != nil {
+		return err
+	}
+	text := strings.NewReplacer(append(pairs, "holt.local/default/", "holt.local/")...).Replace(string(manifest))
+	return os.WriteFile(file, []byte(text), 0o600)
+}
+
 // whoamiIn applies the example into a new namespace, with a node port that the cluster chooses, and returns the port.
 func whoamiIn(t *testing.T, c *harness.Cluster, namespace string, replicas int) int32 {
 	t.Helper()
 	testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
-	manifest, err := os.ReadFile(programs.Examples + "/whoami.yaml")
-	testkit.Must(t, err)
-	text := strings.Replace(string(manifest), "nodePort: 30080", "", 1)
-	text = strings.Replace(text, "replicas: 3", "replicas: "+strconv.Itoa(replicas), 1)
 	file := t.TempDir() + "/whoami.yaml"
-	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
+	testkit.Must(t, writeWhoami(file, "nodePort: 30080", "", "replicas: 3", "replicas: "+strconv.Itoa(replicas)))
 	kubectl(t, c, "apply", "-n", namespace, "-f", file)
 	kubectl(t, c, "rollout", "status", "-n", namespace, "deployment/whoami", "--timeout=60s")
 	port, err := c.NodePort(within(t, bound), namespace, "whoami")

@@ -117,6 +117,10 @@ func (s scripted) setup(env *testscript.Env, programs string) error {
 	env.Setenv("KUBECTL", filepath.Dir(s.cluster.Programs().Kubectl)) // for pods that mount it
 	env.Setenv("NAMESPACE", namespace)
 	env.Setenv("CLUSTER", s.cluster.Local.Name())
+	env.Setenv("WHOAMI", filepath.Join(env.WorkDir, ".whoami.yaml"))
+	if err := writeWhoami(env.Getenv("WHOAMI")); err != nil {
+		return err
+	}
 	env.Setenv("EXAMPLES", s.cluster.Programs().Examples)
 	env.Setenv("SERVER1", server.Address)
 	env.Setenv("URL1", harness.URL(server))

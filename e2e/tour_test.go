@@ -26,7 +26,8 @@ func TestTour(t *testing.T) {
 	testkit.Must(t, os.Mkdir(bin, 0o700))
 	testkit.Must(t, os.Symlink(programs.Kubectl, filepath.Join(bin, "kubectl")))
 	testkit.Must(t, os.Symlink(programs.Examples, filepath.Join(dir, "examples")))
-	holt := fmt.Sprintf("#!/bin/sh\nexec '%s' \"$@\" --name %s\n", programs.Holt, name)
+	testkit.Must(t, os.Symlink(programs.Images, filepath.Join(bin, "images")))
+	holt := fmt.Sprintf("#!/bin/sh\n[ \"$1\" = push ] || set -- \"$@\" --name %s\nexec '%s' \"$@\"\n", name, programs.Holt)
 	testkit.Must(t, os.WriteFile(filepath.Join(bin, "holt"), []byte(holt), 0o700))
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "variables"), nil, 0o600))
 	t.Cleanup(func() {
@@ -37,6 +38,7 @@ func TestTour(t *testing.T) {
 
 	makeRun := []string{
 		"bin/holt up --offline --images " + programs.Images + " --kubeconfig bin/kubeconfig",
+		"bin/holt push --kubeconfig bin/kubeconfig bin/images/whoami.tar",
 		"bin/kubectl --kubeconfig bin/kubeconfig apply -f examples/",
 		"bin/kubectl --kubeconfig bin/kubeconfig rollout status deployment/whoami",
 	}

@@ -1,5 +1,5 @@
 # Three copies of a small HTTP server that answers with its pod's name and address, and one address for them all.
-# Its image comes from bin/images, where `make images` puts it.
+# `make images` builds its image, and `holt push bin/images/whoami.tar` sends the image to the cluster.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -18,7 +18,7 @@ spec:
     spec:
       containers:
       - name: whoami
-        image: holt.local/whoami:1
+        image: holt.local/default/whoami:1
         imagePullPolicy: IfNotPresent
         ports:
         - name: http

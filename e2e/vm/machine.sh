@@ -79,8 +79,10 @@ ask() { curl -fsS --max-time "${patience:-20}" "http://10.0.0.1$1:30080/"; }
 # all_answer N succeeds if the example's three pods answer through a machine.
 all_answer() { pods_answer 3 ask "$1"; }
 
+# The example runs from the imported image, which released binaries can use too.
 step_example() {
-	kubectl apply -f examples/
+	sed s,holt.local/default/,holt.local/, examples/whoami.yaml >"$work/whoami.yaml"
+	kubectl apply -f "$work/whoami.yaml"
 	for n in "${!qemu[@]}"; do eventually all_answer "$n"; done
 }
 

@@ -58,6 +58,7 @@ step_up() {
 
 step_example() {
 	eventually pods_answer 3 ask
+	eventually prints whoami kubectl get imagetags
 	prints "^https://$virtual_ip:6443\$" kubectl config view --minify -o 'jsonpath={.clusters[0].cluster.server}'
 	for server in "${servers[@]}"; do
 		eventually node_is_ready "$server"

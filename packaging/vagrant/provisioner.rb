@@ -82,7 +82,7 @@ module Holt
       raise Error, "#{member.name} needs a running server to join. First run: vagrant up #{needed}"
     end
 
-    # equip adds the images, the examples, and kubectl with its credentials.
+    # equip adds the examples, the images that their subfolders use, and kubectl with its credentials.
     def equip
       Dir.glob("*.tar", base: cluster.programs.images) { |name| upload File.join(cluster.programs.images, name), name }
       sudo "holt image import #{UPLOADS}/*.tar"
@@ -109,6 +109,10 @@ module Holt
     # Node ports are open only at a node's own address. The Ingress serves the example at the virtual IP too.
     def start_example
       say "Starting the example"
+      with_uploads do
+        upload File.join(cluster.programs.images, "whoami.tar"), "whoami.tar"
+        run "holt push #{UPLOADS}/whoami.tar"
+      end
       run "kubectl apply -f examples/"
       run "kubectl create ingress whoami --rule '/*=whoami:80' || kubectl get ingress whoami"
       run "kubectl rollout status deployment/whoami --timeout=10m"
