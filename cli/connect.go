@@ -1,31 +1,26 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/cli/kubectl"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/kubeconfig"
-	"github.com/holt-project/holt/server"
 )
 
-const adminKubeconfig = server.DefaultDataDir + "/admin.kubeconfig"
-
-func ownKubeconfig() string { return filepath.Join("/", os.Getenv("HOME"), ".kube/config") }
+func ownKubeconfig() string {
+	home, _ := os.UserHomeDir() // a service may have no home folder
+	return filepath.Join(cmp.Or(home, "/"), ".kube", "config")
+}
 
 // defaultKubeconfig is the kubeconfig that holt kubectl uses too.
 func defaultKubeconfig() string {
-	if paths := os.Getenv("KUBECONFIG"); paths != "" {
-		return paths
-	}
-	if unix.Access(adminKubeconfig, unix.R_OK) != nil && unix.Access(ownKubeconfig(), unix.R_OK) == nil {
-		return ownKubeconfig()
-	}
-	return adminKubeconfig
+	return cmp.Or(os.Getenv("KUBECONFIG"), kubectl.FirstReadable(adminKubeconfig, ownKubeconfig()), adminKubeconfig, ownKubeconfig())
 }
 
 func kubeconfigFlag(cmd *cobra.Command, paths *string) {

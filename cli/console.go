@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os/signal"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +16,7 @@ import (
 	"github.com/holt-project/holt/cli/consolerelay"
 	"github.com/holt-project/holt/console/gate"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/terminal"
 )
 
 const consoleTimeout = 30 * time.Second
@@ -90,7 +89,7 @@ func runRelay(cmd *cobra.Command, c *client.Client, port uint16, openBrowser boo
 	relay := consolerelay.New(c, l.Addr().String())
 	fmt.Fprintln(cmd.OutOrStdout(), relay.Link())
 	cmd.PrintErrln("The link works once, within 2 minutes. Press Enter for another link, and Ctrl-C to stop.")
-	signal.Ignore(syscall.SIGTTIN) // a read from the terminal must not stop a job in the background
+	terminal.AllowBackground()
 	go func() {
 		for lines := bufio.NewScanner(cmd.InOrStdin()); lines.Scan(); {
 			fmt.Fprintln(cmd.OutOrStdout(), relay.Link())

@@ -1,3 +1,5 @@
+//go:build linux
+
 package cli
 
 import (
@@ -11,6 +13,8 @@ import (
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3"
 )
+
+func addDrill(snapshot *cobra.Command) { snapshot.AddCommand(newSnapshotDrill(), newDrillChild()) }
 
 func newSnapshotDrill() *cobra.Command {
 	var keyring, output string

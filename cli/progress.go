@@ -3,12 +3,11 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/holt-project/holt/internal/terminal"
 )
 
 const (
@@ -29,12 +28,7 @@ type progressBar struct {
 }
 
 func newProgressBar(out io.Writer) *progressBar {
-	b := &progressBar{out: out, last: time.Now()}
-	if f, ok := out.(*os.File); ok {
-		_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-		b.terminal = err == nil
-	}
-	return b
+	return &progressBar{out: out, terminal: terminal.CanRedraw(out), last: time.Now()}
 }
 
 // show is a backup.Progress.

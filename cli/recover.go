@@ -1,17 +1,13 @@
+//go:build linux
+
 package cli
 
 import (
-	"bufio"
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/server"
 )
@@ -61,38 +57,6 @@ func confirmRecovery(cmd *cobra.Command, s server.Survivor, yes bool) error {
 		return nil
 	}
 	return askYes(cmd, "Type yes to do it: ")
-}
-
-// askYes fails unless a person at the terminal types yes.
-func askYes(cmd *cobra.Command, question string) error {
-	if _, err := unix.IoctlGetTermios(int(os.Stdin.Fd()), unix.TCGETS); err != nil {
-		return errors.New("nothing was changed: say --yes to do it")
-	}
-	_, _ = fmt.Fprint(cmd.OutOrStdout(), question)
-	answer, err := readLine(cmd.Context(), cmd.InOrStdin())
-	if err != nil || strings.TrimSpace(answer) != "yes" {
-		return errors.Join(errors.New("nothing was changed"), err)
-	}
-	return nil
-}
-
-// readLine reads one line, unless ctx ends before; then the read is left to the end of the process.
-func readLine(ctx context.Context, in io.Reader) (string, error) {
-	type line struct {
-		text string
-		err  error
-	}
-	got := make(chan line, 1)
-	go func() {
-		text, err := bufio.NewReader(in).ReadString('\n')
-		got <- line{text, err}
-	}()
-	select {
-	case l := <-got:
-		return l.text, l.err
-	case <-ctx.Done():
-		return "", ctx.Err()
-	}
 }
 
 func printRecovered(out io.Writer, s server.Survivor, dataDir string) error {

@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -13,7 +15,7 @@ import (
 
 // Main runs the command that args name and returns the process's exit code: 0, or 1 with the error on stderr.
 func Main(args []string) int {
-	if filepath.Base(os.Args[0]) == "kubectl" {
+	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "kubectl" {
 		fmt.Fprintf(os.Stderr, "holt: %v\n", runAsKubectl(args))
 		return 1
 	}
@@ -47,9 +49,12 @@ func newRoot() *cobra.Command {
 
 // addGroup adds commands that the help lists under one heading.
 func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddCommand(commands...)
+	if !slices.ContainsFunc(commands, (*cobra.Command).IsAvailableCommand) {
+		return // all of them need Linux
+	}
 	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 	for _, cmd := range commands {
 		cmd.GroupID = title
 	}
-	root.AddCommand(commands...)
 }

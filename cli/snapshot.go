@@ -31,7 +31,8 @@ func newSnapshot() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotList(), newSnapshotDrill(), newDrillChild())
+	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotList())
+	addDrill(cmd)
 	return cmd
 }
 

@@ -3,12 +3,10 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/terminal"
 	"github.com/holt-project/holt/server/overview"
 )
 
@@ -26,7 +24,7 @@ Each problem has its reason and a command that helps. Any server of the kubeconf
 			if output != "" && output != "json" {
 				return fmt.Errorf("-o %s is not known; use -o json, or leave it out for text", output)
 			}
-			d.Out, d.Err, d.JSON, d.Terminal = cmd.OutOrStdout(), cmd.ErrOrStderr(), output == "json", isTerminal(cmd.OutOrStdout())
+			d.Out, d.Err, d.JSON, d.Terminal = cmd.OutOrStdout(), cmd.ErrOrStderr(), output == "json", terminal.CanRedraw(cmd.OutOrStdout())
 			c, _, err := connectAll(cmd.Context(), file)
 			if err != nil {
 				return err
@@ -40,13 +38,4 @@ Each problem has its reason and a command that helps. Any server of the kubeconf
 	cmd.Flags().BoolVarP(&d.Watch, "watch", "w", false, "repeat every 2 seconds")
 	cmd.Flags().BoolVar(&d.All, "all", false, "list more problems than fit on a screen, with their whole reasons")
 	return cmd
-}
-
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
 }

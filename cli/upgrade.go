@@ -1,17 +1,14 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/rollout"
 	"github.com/holt-project/holt/internal/upgrade"
-	"github.com/holt-project/holt/server"
 )
 
 func newUpgrade() *cobra.Command {
@@ -56,59 +53,6 @@ If a server has public keys of minisign in /etc/holt/upgrade.pub, the binary nee
 	f.DurationVar(&o.Timeout, "timeout", time.Minute, "time for the new binary to become ready, after which its machine rolls back")
 	f.StringSliceVar(&o.SkipNodes, "skip-node", nil, "nodes to leave out")
 	f.BoolVar(&o.DryRun, "dry-run", false, "send and check the binary, and restart nothing")
-	cmd.AddCommand(&cobra.Command{
-		Use: "describe -- COMMAND...", Short: "Check a node's command line, and print this binary's formats and kinds",
-		Hidden: true, Args: cobra.MinimumNArgs(1), RunE: describeBinary,
-	}, &cobra.Command{
-		Use: "watchdog FOLDER", Short: "Take the parent process back to this binary if its upgrade fails",
-		Hidden: true, Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return upgrade.Watchdog(cmd.Context(), args[0], slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
-		},
-	})
+	addUpgradeSteps(cmd)
 	return cmd
-}
-
-func describeBinary(cmd *cobra.Command, args []string) error {
-	node, flags, err := cmd.Root().Find(args)
-	if err == nil {
-		err = checkSettings(node, flags)
-	}
-	if err != nil {
-		return err
-	}
-	capabilities, err := json.Marshal(server.Capabilities())
-	if err != nil {
-		return err
-	}
-	return json.NewEncoder(cmd.OutOrStdout()).Encode(upgrade.Description{Version: version, Capabilities: capabilities})
-}
-
-// checkSettings reads the flags and files of a node. A file that has become invalid would also stop the old binary's return.
-func checkSettings(node *cobra.Command, flags []string) error {
-	value := func(name string) string {
-		v, _ := node.Flags().GetString(name) // a missing flag is empty
-		return v
-	}
-	err := node.ParseFlags(flags)
-	if err == nil && value("config") != "" {
-		err = fromFile(node, value("config"))
-	}
-	if err == nil && value("agent-config") != "" {
-		err = fromFile(newAgent(), value("agent-config"))
-	}
-	if err == nil {
-		_, err = (&nodeFlags{tokenFile: value("token-file")}).readToken()
-	}
-	return err
-}
-
-// upgrades makes the process of a server or an agent upgradable.
-func (n *nodeFlags) upgrades(dataDir string, ready func() bool) (*upgrade.Process, error) {
-	return upgrade.New(upgrade.Config{Version: version, DataDir: dataDir, OptOut: !n.remoteUpgrade, Ready: ready, Log: slog.Default()})
-}
-
-func (n *nodeFlags) markReady() {
-	n.ready.Store(true)
-	notifyReady()
 }

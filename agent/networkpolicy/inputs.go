@@ -1,3 +1,5 @@
+//go:build linux
+
 package networkpolicy
 
 import (
@@ -8,10 +10,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/podpeer"
-	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -130,15 +130,4 @@ func (m *model) setLocalPods(before, now map[string]LocalPod) {
 			m.setEndpoint(key{fromLease, link}, e)
 		}
 	}
-}
-
-// dnsEndpoint lets cluster DNS look like the pods of CoreDNS, which the usual egress rules select.
-func dnsEndpoint(addr netip.Addr) *endpoint {
-	return &endpoint{addrs: []netip.Addr{addr}, pod: &podpeer.Peer{
-		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Labels: map[string]string{"k8s-app": "kube-dns"}},
-		Ports: []podpeer.Port{
-			{Name: "dns", Protocol: corev1.ProtocolUDP, Number: ports.DNS},
-			{Name: "dns-tcp", Protocol: corev1.ProtocolTCP, Number: ports.DNS},
-		},
-	}}
 }

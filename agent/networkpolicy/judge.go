@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -67,7 +66,7 @@ func (j *Judge) AdmitsSites(pod *corev1.Pod, port uint16, node *corev1.Node) boo
 	return slices.ContainsFunc(j.subject(pod).addrs, func(addr netip.Addr) bool {
 		from := dualstack.NodeAddrs(node).For(addr)
 		j.model.setEndpoint(key{source: fromNode}, &endpoint{addrs: []netip.Addr{from}, node: from})
-		return j.model.permits(from, unix.IPPROTO_TCP, netip.AddrPortFrom(addr, port), true)
+		return j.model.permits(from, protocolTCP, netip.AddrPortFrom(addr, port), true)
 	})
 }
 
@@ -76,6 +75,6 @@ func (j *Judge) AllowsDNS(pod *corev1.Pod, dns netip.Addr, system map[string]str
 	j.model.setNamespace(metav1.NamespaceSystem, true, system, nil)
 	j.model.setEndpoint(key{source: fromDNS}, dnsEndpoint(dns))
 	return slices.ContainsFunc(j.subject(pod).addrs, func(addr netip.Addr) bool {
-		return j.model.permits(addr, unix.IPPROTO_UDP, netip.AddrPortFrom(dns, ports.DNS), false)
+		return j.model.permits(addr, protocolUDP, netip.AddrPortFrom(dns, ports.DNS), false)
 	})
 }

@@ -5,10 +5,13 @@ import (
 	"net/netip"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/internal/contract/limits"
 	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -268,4 +271,15 @@ func (m *model) outsideClients(protocol uint8, backends []netip.AddrPort) (rules
 		}
 	}
 	return rules, false
+}
+
+// dnsEndpoint lets cluster DNS look like the pods of CoreDNS, which the usual egress rules select.
+func dnsEndpoint(addr netip.Addr) *endpoint {
+	return &endpoint{addrs: []netip.Addr{addr}, pod: &podpeer.Peer{
+		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Labels: map[string]string{"k8s-app": "kube-dns"}},
+		Ports: []podpeer.Port{
+			{Name: "dns", Protocol: corev1.ProtocolUDP, Number: ports.DNS},
+			{Name: "dns-tcp", Protocol: corev1.ProtocolTCP, Number: ports.DNS},
+		},
+	}}
 }

@@ -134,27 +134,4 @@ func (r *rule) matchesPeer(addr netip.Addr, e *endpoint, site bool) bool {
 // memberFunc returns the elements that an endpoint's address has in a set.
 type memberFunc func(netip.Addr, *endpoint) []string
 
-// selectedPeers is the memberFunc of the peers that the rule's blocks lack.
-func (r *rule) selectedPeers(addr netip.Addr, e *endpoint) []string {
-	if !r.blocks.contains(addr) && r.selects(e, true) {
-		return []string{addrKey(addr)}
-	}
-	return nil
-}
-
-// namedPorts returns the memberFunc of the servers' ports that a rule of the policy names.
-func (p *policy) namedPorts(d direction, r *rule) memberFunc {
-	return func(addr netip.Addr, e *endpoint) (elements []string) {
-		if d == ingress && (e.link == "" || !p.subjects.matches(e)) || d == egress && !r.matchesPeer(addr, e, false) {
-			return nil
-		}
-		for _, port := range r.ports.named {
-			for _, number := range port.numbers(e) {
-				elements = append(elements, destination{port.protocol, netip.AddrPortFrom(addr, number)}.key())
-			}
-		}
-		return elements
-	}
-}
-
 func (p *policy) ruleName(d direction, i int) string { return fmt.Sprint(d, "/", p.id, "/", i) }

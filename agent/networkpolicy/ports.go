@@ -5,15 +5,17 @@ import (
 	"math"
 	"slices"
 
-	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 )
 
+// IANA's protocol numbers.
+const protocolTCP, protocolUDP, protocolSCTP = 6, 17, 132
+
 // protocols are the protocols with ports.
-var protocols = [...]uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}
+var protocols = [...]uint8{protocolTCP, protocolUDP, protocolSCTP}
 
 // portSet has the ports of a rule.
 type portSet struct {
@@ -70,11 +72,11 @@ func mergePorts(all []portRange) (out []portRange) {
 func protocolNumber(p corev1.Protocol) uint8 {
 	switch p {
 	case corev1.ProtocolUDP:
-		return unix.IPPROTO_UDP
+		return protocolUDP
 	case corev1.ProtocolSCTP:
-		return unix.IPPROTO_SCTP
+		return protocolSCTP
 	}
-	return unix.IPPROTO_TCP
+	return protocolTCP
 }
 
 // matches is true for a nil set.

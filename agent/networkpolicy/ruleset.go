@@ -1,3 +1,5 @@
+//go:build linux
+
 package networkpolicy
 
 import (
@@ -247,5 +249,28 @@ func (r *ruleset) updateMember(set *object, g *group, addr netip.Addr) {
 		if _, ok := r.owners[addr]; !ok && e.link == "" {
 			r.owners[addr] = e.uid()
 		}
+	}
+}
+
+// selectedPeers is the memberFunc of the peers that the rule's blocks lack.
+func (r *rule) selectedPeers(addr netip.Addr, e *endpoint) []string {
+	if !r.blocks.contains(addr) && r.selects(e, true) {
+		return []string{addrKey(addr)}
+	}
+	return nil
+}
+
+// namedPorts returns the memberFunc of the servers' ports that a rule of the policy names.
+func (p *policy) namedPorts(d direction, r *rule) memberFunc {
+	return func(addr netip.Addr, e *endpoint) (elements []string) {
+		if d == ingress && (e.link == "" || !p.subjects.matches(e)) || d == egress && !r.matchesPeer(addr, e, false) {
+			return nil
+		}
+		for _, port := range r.ports.named {
+			for _, number := range port.numbers(e) {
+				elements = append(elements, destination{port.protocol, netip.AddrPortFrom(addr, number)}.key())
+			}
+		}
+		return elements
 	}
 }

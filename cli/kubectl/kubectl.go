@@ -3,11 +3,9 @@ package kubectl
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 )
 
 // RootCache holds the files of root, where holt reset finds them. Other users have theirs in their cache folder.
@@ -22,9 +20,9 @@ func Exec(args []string, kubeconfigs ...string) error {
 	// Plug-ins start kubectl by its name.
 	env := map[string]string{"PATH": filepath.Dir(program)}
 	if path := os.Getenv("PATH"); path != "" {
-		env["PATH"] = path + ":" + env["PATH"]
+		env["PATH"] = path + string(os.PathListSeparator) + env["PATH"]
 	}
-	if file := firstReadable(kubeconfigs); file != "" && os.Getenv("KUBECONFIG") == "" {
+	if file := FirstReadable(kubeconfigs...); file != "" && os.Getenv("KUBECONFIG") == "" {
 		env["KUBECONFIG"] = file
 		if os.Geteuid() == 0 && os.Getenv("KUBECACHEDIR") == "" {
 			env["KUBECACHEDIR"] = filepath.Join(RootCache, "discovery")
@@ -35,17 +33,13 @@ func Exec(args []string, kubeconfigs ...string) error {
 			return err
 		}
 	}
-	err = syscall.Exec(program, append([]string{"kubectl"}, args...), os.Environ())
-	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("start %s: %w; mount its folder without noexec", program, err)
-	}
-	return fmt.Errorf("start %s: %w; remove that file and try again", program, err)
+	return become(program, args)
 }
 
-func firstReadable(files []string) string {
+// FirstReadable returns the first file that this user may read, or the empty string.
+func FirstReadable(files ...string) string {
 	for _, name := range files {
-		if f, err := os.Open(name); err == nil {
-			f.Close()
+		if readable(name) {
 			return name
 		}
 	}
@@ -73,14 +67,15 @@ func find() (string, error) {
 
 // onPath skips links to holt, which would start this search again.
 func onPath() (string, error) {
-	self, _ := os.Stat("/proc/self/exe")
+	executable, _ := os.Executable()
+	self, _ := os.Stat(executable)
 	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
 		program, err := exec.LookPath(filepath.Join(dir, "kubectl"))
 		if err != nil || !filepath.IsAbs(dir) {
 			continue
 		}
 		target, _ := filepath.EvalSymlinks(program)
-		if info, _ := os.Stat(program); !os.SameFile(self, info) && filepath.Base(target) != "holt" {
+		if info, _ := os.Stat(program); !os.SameFile(self, info) && filepath.Base(target) != "holt"+programSuffix {
 			return program, nil
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
-	"golang.org/x/sys/unix"
 )
 
 // The pattern matches kubectl.go too, so the package compiles without the program.
@@ -35,15 +34,12 @@ func unpack(files fs.FS, cache string) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	lock, err := os.Open(dir)
+	lock, err := lockFolder(dir)
 	if err != nil {
 		return "", err
 	}
 	defer lock.Close()
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
-		return "", err
-	}
-	program := filepath.Join(dir, "kubectl")
+	program := filepath.Join(dir, "kubectl"+programSuffix)
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}

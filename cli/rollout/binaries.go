@@ -69,6 +69,9 @@ func readBinary(path string) (Binary, error) {
 		if s.Key == "GOARCH" {
 			b.Arch = s.Value
 		}
+		if s.Key == "GOOS" && s.Value != "linux" {
+			return Binary{}, fmt.Errorf("it is the client for %s: name the file holt of the archive for Linux", s.Value)
+		}
 	}
 	if b.Signature, err = upgrade.ReadSignature(path + upgrade.SignatureSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Binary{}, err

@@ -97,7 +97,7 @@ func readConfig(file string) (c v1.Config, err error) {
 	for i := range c.AuthInfos {
 		u := &c.AuthInfos[i].AuthInfo
 		paths = append(paths, &u.ClientCertificate, &u.ClientKey, &u.TokenFile)
-		if u.Exec != nil && strings.Contains(u.Exec.Command, "/") {
+		if u.Exec != nil && strings.Contains(filepath.ToSlash(u.Exec.Command), "/") {
 			paths = append(paths, &u.Exec.Command)
 		}
 	}

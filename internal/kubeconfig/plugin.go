@@ -10,16 +10,16 @@ import (
 	"os/exec"
 	"time"
 
-	"golang.org/x/sys/unix"
 	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+
+	"github.com/holt-project/holt/internal/terminal"
 )
 
 const pluginGroup = "client.authentication.k8s.io"
 
 // runPlugin gets a credential as kubectl does. It sets no time limit, because the plug-in may wait for a person.
 func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster) (credential, error) {
-	_, noTerminal := unix.IoctlGetTermios(unix.Stdin, unix.TCGETS)
-	interactive := noTerminal == nil && p.InteractiveMode != v1.NeverExecInteractiveMode
+	interactive := terminal.Interactive() && p.InteractiveMode != v1.NeverExecInteractiveMode
 	input, err := pluginInput(p, cluster, interactive)
 	if err != nil {
 		return credential{}, err

@@ -1,3 +1,5 @@
+//go:build linux
+
 package upgrade
 
 import (
@@ -10,8 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
@@ -68,11 +68,11 @@ func (t trial) noteFailure(reason string) error {
 }
 
 func checkSpace(dir string, size int64) error {
-	var disk unix.Statfs_t
-	if err := unix.Statfs(dir, &disk); err != nil {
+	free, _, err := datadir.Space(dir)
+	if err != nil {
 		return err
 	}
-	if free, need := disk.Bavail*uint64(disk.Bsize), uint64(size+spareSpace); free < need {
+	if need := uint64(size + spareSpace); free < need {
 		return fmt.Errorf("%s has %d MiB free and needs %d MiB: make room", dir, free>>20, need>>20)
 	}
 	return nil

@@ -1,3 +1,5 @@
+//go:build linux
+
 package upgrade
 
 import (
@@ -6,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net/http"
 	"os"
@@ -127,4 +130,17 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(v) // a client that went away needs no answer
+}
+
+// keys reads the machine's keys for each request, so root replaces them without a restart. Only a missing file means that
+// the machine has no keys. A link to a missing file is an error.
+func (p *Process) keys() (Keys, error) {
+	if _, err := os.Lstat(p.keyFile); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	keys, err := ReadKeys(p.keyFile)
+	if err != nil {
+		return nil, fmt.Errorf("no binary is accepted until root repairs or removes the file of keys: %w", err)
+	}
+	return keys, nil
 }

@@ -1,10 +1,8 @@
 package upgrade
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 
@@ -49,19 +47,6 @@ func ReadKeys(path string) (keys Keys, err error) {
 	}
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("%s holds no public key: copy minisign.pub again", path)
-	}
-	return keys, nil
-}
-
-// keys reads the machine's keys for each request, so root replaces them without a restart. Only a missing file means that
-// the machine has no keys. A link to a missing file is an error.
-func (p *Process) keys() (Keys, error) {
-	if _, err := os.Lstat(p.keyFile); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	keys, err := ReadKeys(p.keyFile)
-	if err != nil {
-		return nil, fmt.Errorf("no binary is accepted until root repairs or removes the file of keys: %w", err)
 	}
 	return keys, nil
 }

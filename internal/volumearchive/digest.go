@@ -1,3 +1,5 @@
+//go:build linux
+
 package volumearchive
 
 import (
@@ -76,5 +78,3 @@ func (d digest) compare(other digest) error {
 	}
 	return nil
 }
-
-func isZero(b []byte) bool { return len(b) == 0 || b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1]) }

@@ -1,3 +1,5 @@
+//go:build linux
+
 package volumearchive
 
 import (
@@ -14,18 +16,6 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
-)
-
-const (
-	blockSize  = 512
-	bufferSize = 256 << 10
-	// The comments of the first header.
-	formatPrefix = "holt volume "
-	folderFormat = formatPrefix + "1 Filesystem"
-	imageFormat  = formatPrefix + "1 Block"
-	hashPrefix   = formatPrefix + "sha256:"
-	// maxExtents keeps a sparse file's map below the 1 MiB that archive/tar reads.
-	maxExtents = 20000
 )
 
 // WriteFolder writes the archive of a folder that nothing changes meanwhile.
@@ -57,12 +47,6 @@ func (w writer) close() error {
 	}
 	w.padded(hashBlock(w.hash))
 	return w.buf.Flush()
-}
-
-func hashBlock(sum hash.Hash) []byte {
-	block := make([]byte, blockSize)
-	copy(block, fmt.Sprintf("%s%x\n", hashPrefix, sum.Sum(nil)))
-	return block
 }
 
 // entry writes a header, and the content of a regular file.
@@ -128,8 +112,6 @@ func (w writer) records(kind byte, records map[string]string) {
 func (w writer) padded(data []byte) {
 	_, _ = w.buf.Write(append(data, make([]byte, padding(int64(len(data))))...)) // the next checked write returns the error
 }
-
-func padding(size int64) int64 { return -size & (blockSize - 1) }
 
 // ustar returns a header block. A value that does not fit is cut or zero, and the records have it whole.
 func ustar(h *tar.Header, size int64) []byte {

@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -185,9 +183,8 @@ func (s *Schedule) free() error {
 }
 
 func freeBytes(dir string) (uint64, error) {
-	var fs unix.Statfs_t
-	err := unix.Statfs(dir, &fs)
-	return fs.Bavail * uint64(fs.Bsize), err
+	free, _, err := datadir.Space(dir)
+	return free, err
 }
 
 // sparing stops writing when the disk fills up, or ctx ends.

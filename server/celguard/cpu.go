@@ -5,8 +5,6 @@ import (
 	"runtime"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -17,23 +15,15 @@ func LimitCPU(limit time.Duration, evaluate func(context.Context)) (enough bool)
 	defer runtime.UnlockOSThread()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	thread := unix.Gettid()
-	end := threadTime(thread) + limit
+	used := threadClock()
+	end := used() + limit
 	watch := time.AfterFunc(limit, func() {
 		defer cancel()
-		for ctx.Err() == nil && threadTime(thread) < end {
+		for ctx.Err() == nil && used() < end {
 			sleep.For(ctx, limit/20)
 		}
 	})
 	defer watch.Stop()
 	evaluate(ctx)
 	return ctx.Err() == nil
-}
-
-// threadTime reads the clock of pthread_getcpuclockid(3).
-func threadTime(thread int) time.Duration {
-	const scheduledPerThread = 6
-	var t unix.Timespec
-	_ = unix.ClockGettime(int32(^thread<<3|scheduledPerThread), &t) // fails only for a thread that has ended
-	return time.Duration(t.Nano())
 }

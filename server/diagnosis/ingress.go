@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/internal/sites/htpasswd"
 	sites "github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/controllers/ingress"
@@ -63,7 +63,7 @@ func (v visit) users(file []byte) {
 		return
 	}
 	v.checked("the password file")
-	if err := httpproxy.CheckUsers(file); err != nil {
+	if _, err := htpasswd.Parse(file); err != nil {
 		cause, next, _ := strings.Cut(err.Error(), "; ")
 		v.fail(cause+", so that user cannot log in", next+", and update the Secret", "")
 	}

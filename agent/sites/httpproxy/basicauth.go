@@ -8,20 +8,17 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
-	"fmt"
 	"net/http"
 	"strings"
 	"sync/atomic"
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/holt-project/holt/internal/sites/htpasswd"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-const (
-	maxBcryptCost = 14 // about a second
-	maxPassword   = 256
-)
+const maxPassword = 256
 
 // users is an htpasswd file.
 type users struct {
@@ -34,22 +31,12 @@ type user struct {
 	accepted atomic.Pointer[[sha256.Size]byte] // of the last correct password, which needs no slow hash again
 }
 
-func parseUsers(htpasswd []byte) (*users, error) {
+func parseUsers(file []byte) (*users, error) {
 	u := &users{byName: map[string]*user{}}
-	var err error
-	for i, line := range strings.Split(string(routing.TrimBOM(htpasswd)), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
-			continue
-		}
-		name, rest, _ := strings.Cut(line, ":")
-		hash, _, _ := strings.Cut(rest, ":")
-		cost, notBcrypt := bcrypt.Cost([]byte(hash))
-		if notBcrypt == nil && cost <= maxBcryptCost || strings.HasPrefix(hash, "$apr1$") || strings.HasPrefix(hash, "{SHA}") {
-			u.byName[name] = cmp.Or(u.byName[name], &user{hash: hash})
-			u.decoy = u.byName[name]
-		} else if err == nil {
-			err = fmt.Errorf("line %d has no hash of bcrypt up to cost %d, apr1 or SHA; write it with htpasswd -B", i+1, maxBcryptCost)
-		}
+	entries, err := htpasswd.Parse(file)
+	for _, e := range entries {
+		u.byName[e.Name] = cmp.Or(u.byName[e.Name], &user{hash: e.Hash})
+		u.decoy = u.byName[e.Name]
 	}
 	return u, err
 }

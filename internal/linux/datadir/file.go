@@ -5,8 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 )
 
 // HalfSuffix names what is being written, until it is whole.
@@ -38,7 +37,7 @@ func Put(path string, data []byte) error {
 // Replace is WriteFile for what write writes. If write fails, the old file stays, and nothing of the new one.
 func Replace(path string, write func(io.Writer) error) error {
 	half := path + HalfSuffix
-	_ = unix.Unlink(half) // an existing file may be a link, or readable by others; OpenFile fails if it stays
+	_ = syscall.Unlink(half) // an existing file may be a link, or readable by others; OpenFile fails if it stays
 	f, err := os.OpenFile(half, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -54,13 +53,4 @@ func Replace(path string, write func(io.Writer) error) error {
 		return errors.Join(err, os.Remove(half))
 	}
 	return Sync(filepath.Dir(path))
-}
-
-// Sync makes what was renamed, made or removed in dir outlive a power cut.
-func Sync(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

@@ -11,9 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // A file is a series of frames:
@@ -147,8 +146,7 @@ func (f folder) prepare() error {
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
 		return err
 	}
-	var disk unix.Statfs_t
-	if unix.Statfs(f.dir, &disk) == nil && disk.Blocks > 0 && disk.Bavail*uint64(disk.Bsize) < minFree {
+	if free, size, err := datadir.Space(f.dir); err == nil && size > 0 && free < minFree {
 		return fmt.Errorf("the disk of %s has less than %d MiB free", f.dir, minFree>>20)
 	}
 	return nil

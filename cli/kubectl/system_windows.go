@@ -1,0 +1,43 @@
+package kubectl
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+
+	"golang.org/x/sys/windows"
+)
+
+const programSuffix = ".exe"
+
+// become runs the program as a child and exits with its code, because Windows cannot replace a process.
+func become(program string, args []string) error {
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // the console sends Ctrl-C to the child too
+	cmd := exec.Command(program, args...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	err := cmd.Run()
+	if cmd.ProcessState != nil {
+		os.Exit(cmd.ProcessState.ExitCode())
+	}
+	return fmt.Errorf("start %s: %w; remove that file and try again", program, err)
+}
+
+func readable(file string) bool {
+	f, err := os.Open(file)
+	return err == nil && f.Close() == nil
+}
+
+// lockFolder waits for a lock that lasts until the file is closed.
+func lockFolder(dir string) (*os.File, error) {
+	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK, 0, 1, 0, new(windows.Overlapped)); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}

@@ -1,0 +1,33 @@
+package htpasswd
+
+import (
+	"fmt"
+	"strings"
+
+	"golang.org/x/crypto/bcrypt"
+
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+const maxBcryptCost = 14 // about a second
+
+// Entry is one line of a file.
+type Entry struct{ Name, Hash string }
+
+// Parse returns the usable lines, and an error for the first other line. The error quotes nothing of the file.
+func Parse(file []byte) (entries []Entry, err error) {
+	for i, line := range strings.Split(string(routing.TrimBOM(file)), "\n") {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		name, rest, _ := strings.Cut(line, ":")
+		hash, _, _ := strings.Cut(rest, ":")
+		cost, notBcrypt := bcrypt.Cost([]byte(hash))
+		if notBcrypt == nil && cost <= maxBcryptCost || strings.HasPrefix(hash, "$apr1$") || strings.HasPrefix(hash, "{SHA}") {
+			entries = append(entries, Entry{name, hash})
+		} else if err == nil {
+			err = fmt.Errorf("line %d has no hash of bcrypt up to cost %d, apr1 or SHA; write it with htpasswd -B", i+1, maxBcryptCost)
+		}
+	}
+	return entries, err
+}
