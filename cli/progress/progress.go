@@ -3,12 +3,11 @@ package progress
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/holt-project/holt/internal/terminal"
 )
 
 const (
@@ -30,12 +29,7 @@ type Bar struct {
 
 // New returns a bar that writes to out.
 func New(out io.Writer) *Bar {
-	b := &Bar{out: out, last: time.Now()}
-	if f, ok := out.(*os.File); ok {
-		_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-		b.terminal = err == nil
-	}
-	return b
+	return &Bar{out: out, terminal: terminal.CanRedraw(out), last: time.Now()}
 }
 
 // Show is a backup.Progress.
