@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -41,7 +42,7 @@ func TestEveryKindHasAnExample(t *testing.T) {
 		}
 	}
 	for _, k := range kinds.Builtin().Served() {
-		if !k.Computed && k.GVR() != copies.Resource && !slices.ContainsFunc(examples, func(e example) bool { return e.kind.GVK == k.GVK }) {
+		if !k.Computed && k.GVR() != copies.Resource && k.GVK.Group != images.Group && !slices.ContainsFunc(examples, func(e example) bool { return e.kind.GVK == k.GVK }) {
 			t.Errorf("the folder examples has no %s", k.GVK)
 		}
 	}

@@ -28,6 +28,8 @@ func Builtin() *Registry {
 		events,
 		eventsEvent(events),
 		flowSchema(),
+		imageManifest(),
+		imageTag(),
 		ingress(),
 		ingressClass(),
 		ipAddress(),

@@ -40,6 +40,8 @@ func TestColumns(t *testing.T) {
 		"poddisruptionbudgets.policy":              {"Min Available", "Max Unavailable", "Allowed Disruptions", "Age"},
 		"storageclasses.storage.k8s.io":            {"Name", "Provisioner", "ReclaimPolicy", "VolumeBindingMode", "AllowVolumeExpansion", "Age"},
 		"volumeattachments.storage.k8s.io":         {"Attacher", "PV", "Node", "Attached", "Age"},
+		"imagetags.images.holt.dev":                {"Image", "Age", "Digest+"},
+		"imagemanifests.images.holt.dev":           {"Size", "Unused", "Age"},
 		"volumecopies.volumes.holt.dev":            {"Request", "Capacity", "Copies", "Primary", "Age", "FSType+", "Source+", "Snapshot+"},
 		"csidrivers.storage.k8s.io":                {"AttachRequired", "PodInfoOnMount", "StorageCapacity", "TokenRequests", "RequiresRepublish", "Modes", "Age"},
 		"csinodes.storage.k8s.io":                  {"Drivers", "Age"},

@@ -78,7 +78,7 @@ var builtinTypes = sync.OnceValues(func() (types, error) {
 	if err == nil {
 		all.addDefinition()
 		all.addAPIService()
-		all.addVolumeCopies()
+		all.addOwnKinds()
 	}
 	return all, err
 })

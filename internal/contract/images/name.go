@@ -13,9 +13,16 @@ const (
 	Host = "holt.local"
 	// Path is the root of the OCI distribution API.
 	Path = "/v2/"
+	// PathPlatforms answers every known user with Platforms.
+	PathPlatforms = Path + "_holt/platforms"
 	// MaxName bounds the length of a repository's name within its namespace.
 	MaxName = 128
 )
+
+// Platforms lists the platforms of the nodes, such as linux/amd64.
+type Platforms struct {
+	Platforms []string `json:"platforms"`
+}
 
 // The grammars are those of the OCI distribution specification.
 var (

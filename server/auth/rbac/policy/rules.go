@@ -23,6 +23,7 @@ var (
 	events         = []string{"", "events.k8s.io"}
 	extensions     = []string{"extensions"}
 	gatewayAPI     = []string{"gateway.networking.k8s.io"}
+	images         = []string{"images.holt.dev"}
 	networking     = []string{"networking.k8s.io"}
 	nodes          = []string{"node.k8s.io"}
 	rbac           = []string{rbacv1.GroupName}
@@ -84,6 +85,8 @@ func viewing() []rbacv1.PolicyRule {
 		allow(read, disruption, "poddisruptionbudgets", "poddisruptionbudgets/status"),
 		allow(read, networking, "networkpolicies", "ingresses", "ingresses/status"),
 		allow(read, gatewayAPI, "gateways", "httproutes", "grpcroutes", "tlsroutes", "referencegrants", "backendtlspolicies"),
+		allow(follow, images, "imagetags"), // get would pull the image
+		allow(read, images, "imagemanifests"),
 		allow(read, dynamic, "resourceclaims", "resourceclaims/status", "resourceclaimtemplates"),
 	}
 }
@@ -110,6 +113,7 @@ func editing() []rbacv1.PolicyRule {
 		allow(write, networking, "networkpolicies", "ingresses"),
 		allow(readWrite, coordination, "leases"),
 		allow(write, gatewayAPI, "httproutes", "grpcroutes", "tlsroutes", "backendtlspolicies"),
+		allow(readWrite, images, "imagetags", "imagemanifests"),
 		allow(write, dynamic, "resourceclaims", "resourceclaimtemplates"),
 	}
 }
