@@ -99,11 +99,21 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/FOLDER that gets a copy of the scheduled backups")
 	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "how many of this server's backups are kept in S3")
 	s3Flags(cmd, &c.S3)
+	addImages(cmd, &c)
 	balancers.add(cmd)
 	addAudit(cmd, &c)
 	addConsole(cmd, &c.Console)
 	addOIDC(cmd, &c.Authentication)
 	return cmd
+}
+
+// addImages adds the flags of pushed images.
+func addImages(cmd *cobra.Command, c *server.Config) {
+	f := cmd.Flags()
+	c.ImageQuota, c.ImageReserve = server.DefaultImageQuota, server.DefaultImageReserve
+	f.Var((*sizeFlag)(&c.ImageQuota), "image-quota", "disk space that pushed images may take on this server; 0 refuses pushes")
+	f.Var((*sizeFlag)(&c.ImageReserve), "image-reserve", "disk space that pushed images leave free for the cluster's state")
+	f.BoolVar(&c.SnapshotS3Images, "snapshot-s3-images", false, "copy the pushed images to --snapshot-s3 too, unencrypted; the same on all servers")
 }
 
 // addConsole adds the flags of the console's port.

@@ -31,7 +31,7 @@ func newSnapshot() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotList())
+	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotRestoreImages(), newSnapshotList())
 	addDrill(cmd)
 	return cmd
 }
@@ -68,7 +68,7 @@ func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read f
 
 func newSnapshotSave() *cobra.Command {
 	var store s3.Config
-	var kubeconfig string
+	var kubeconfig, images string
 	var plain, force bool
 	cmd := &cobra.Command{
 		Use:   "save FILE",
@@ -90,11 +90,12 @@ With --plain it is not sealed: the file shows all Secrets.`,
 					markSaved(cmd, c, h.Key)
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %d objects at revision %d, %s\n", args[0], h.Objects, h.Revision, sealedBy(h))
-				return err
+				return errors.Join(err, saveImages(cmd, c, store, images))
 			})
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)
+	cmd.Flags().StringVar(&images, "images", "", "`folder` or s3://BUCKET/FOLDER that gets the files of pushed images, unencrypted; backups can share it")
 	cmd.Flags().BoolVar(&plain, "plain", false, "do not seal the file")
 	cmd.Flags().BoolVar(&force, "force", false, "replace a file that is there")
 	s3Flags(cmd, &store)

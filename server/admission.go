@@ -71,6 +71,7 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 			admission.ClaimResize(),
 			admission.NodeRemoval,
 			admission.RecordInUse,
+			admission.PushedImages,
 			admission.ACMESettings(),
 			admission.ServiceCIDRs(cfg.clusterCIDRs(), balancerRanges(cfg.LoadBalancerRanges), cfg.Bind, cfg.VirtualIP),
 			admission.LoadBalancerRanges(cfg.clusterCIDRs()),

@@ -33,19 +33,18 @@ import (
 	"github.com/holt-project/holt/server/auth/review"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/bootstrap"
-	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/console/detail"
 	"github.com/holt-project/holt/server/console/live"
 	"github.com/holt-project/holt/server/customresources"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/explain"
 	"github.com/holt-project/holt/server/keyring"
-	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/managedfields"
 	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/overview"
 	"github.com/holt-project/holt/server/plan"
 	"github.com/holt-project/holt/server/raftlog"
+	"github.com/holt-project/holt/server/registry"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/serviceclient"
 	"github.com/holt-project/holt/server/sites"
@@ -106,7 +105,7 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 		join.PathRenew:      http.HandlerFunc(joins.Renew),
 		join.PathRenewAdmin: http.HandlerFunc(joins.RenewAdmin),
 		join.PathKeys:       http.HandlerFunc(joins.Keys),
-		join.PathMembers:    newMembers(m.kinds, m.store, m.raft, m.servers(), cfg.Log),
+		join.PathMembers:    newMembers(m, cfg.Log),
 		join.PathStatus:     membership.Status(reporter.Own),
 		overview.Path:       reporter.Overview(site.FeedSources(), diagnoses, c.services, m.servers()),
 		keyring.PathKeys:    m.keyring.Handler(),
@@ -165,7 +164,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 	if err != nil {
 		return nil, err
 	}
-	return observed.metrics.WithClientCertificates(handler), observed.register(m, c, handler.Load)
+	return observed.metrics.WithClientCertificates(registry.WithBasicLogin(handler)), observed.register(m, c, handler.Load)
 }
 
 // newJoins wires the routes that give nodes their certificates.
@@ -180,12 +179,12 @@ func newJoins(cfg *Config, state raftlog.State, pool *gossip.Pool, keys *encrypt
 }
 
 // newMembers wires the routes that add, list and remove servers and that transfer leadership.
-func newMembers(reg *kinds.Registry, store *fsm.Store, raft *consensus.Server, servers http.RoundTripper,
-	log *slog.Logger) http.Handler {
-	createOp := func(obj fsm.Value) (fsm.Op, error) { return bootstrap.CreateOp(reg, obj) }
-	removals := membership.Removals{Store: store, Raft: raft, CreateOp: createOp}
-	admit := membership.Members(raft, removals.Reason)
-	return membership.NewGroup(raft.Group(), raft.Group(), removals.Add, admin.Allowed, servers, log).Handler(admit)
+func newMembers(m *member, log *slog.Logger) http.Handler {
+	createOp := func(obj fsm.Value) (fsm.Op, error) { return bootstrap.CreateOp(m.kinds, obj) }
+	removals := membership.Removals{Store: m.store, Raft: m.raft, CreateOp: createOp}
+	group := membership.NewGroup(m.raft.Group(), m.raft.Group(), removals.Add, admin.Allowed, m.servers(), log)
+	group.Needed = m.images.CheckRemoval
+	return group.Handler(membership.Members(m.raft, removals.Reason))
 }
 
 // newPlans wires holt plan. The parts of a fork get the fork's log instead of Raft, so they cannot write to the cluster.

@@ -60,6 +60,10 @@ type Config struct {
 	SnapshotS3     string
 	SnapshotS3Keep int
 	S3             s3.Config
+	// SnapshotS3Images makes the leader copy the pushed images to SnapshotS3 too.
+	SnapshotS3Images bool
+	// ImageQuota bounds the bytes of pushed images on this server; 0 refuses them. They leave ImageReserve bytes of the disk free.
+	ImageQuota, ImageReserve int64
 	// Version is that of the binary.
 	Version string
 	// HeartbeatTimeout is how long a server waits for a message of the leader before it starts an election.
@@ -107,6 +111,8 @@ const (
 	DefaultSnapshotInterval   = 6 * time.Hour
 	DefaultSnapshotKeep       = 8
 	DefaultSnapshotS3Keep     = 28
+	DefaultImageQuota         = 20 << 30
+	DefaultImageReserve       = 2 << 30
 	DefaultHeartbeatTimeout   = 400 * time.Millisecond
 	DefaultElectionTimeout    = 400 * time.Millisecond
 	DefaultDeadServerAfter    = time.Minute

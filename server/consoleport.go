@@ -6,15 +6,13 @@ import (
 	"sync"
 
 	"github.com/holt-project/holt/console/gate"
-	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/console/login"
 	"github.com/holt-project/holt/server/console/port"
 )
 
 // newConsolePort adds the route of links to own. It returns a function that makes the port's service, once the API exists.
 func newConsolePort(cfg *Config, m *member, users access, own routes) func(api http.Handler) service {
-	// Logins are written through this server's API, which takes them to a leader of any release.
-	self, _ := client.NewFollowing([]string{cfg.url()}, m.identity.ClientTLS, "holt/"+cfg.Version) // fails only without a server
+	self := m.ownAPI(cfg)
 	logins := &login.Logins{Store: m.store, Linearize: m.log().Linearize, Writer: self, Tokens: users.bearers}
 	p := port.New(port.Config{Options: cfg.Console, Bind: cfg.Bind, VirtualIP: cfg.VirtualIP, Store: m.store, Logins: logins,
 		Issuers: users.issuers, Log: cfg.Log})

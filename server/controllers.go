@@ -29,6 +29,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/garbage"
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/horizontalpodautoscaler"
+	"github.com/holt-project/holt/server/controllers/imagegc"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/controllers/job"
 	"github.com/holt-project/holt/server/controllers/loadbalancer"
@@ -145,6 +146,7 @@ func otherControllers(cfg *Config, reg *kinds.Registry, issuer *tokens.Authority
 		garbage.New(reg),
 		definitions.NewFinalizer(),
 		eventttl.New(),
+		imagegc.New(),
 		clusterroleaggregation.New(),
 		policystatus.New(reg),
 		signing.New(signWithAuthority),

@@ -63,6 +63,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		run(newWriter(chain), serviceControllers(cfg, site)...)
 		wg.Go(func() { boot.AddStorageClasses(ctx) })
 		wg.Go(func() { c.purger.Run(ctx) })
+		wg.Go(func() { m.imageUploader.Run(ctx) })
 		run(storagemigration.Writer{Kinds: m.kinds, Next: newWriter(chain.Builtin())}, storagemigration.New(m.kinds))
 		wg.Go(func() {
 			acme.Run(ctx, acme.Config{Store: m.store, Writer: newWriter(chain), Sources: site.CertificateSources(),

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/pki"
@@ -26,6 +27,8 @@ import (
 	"github.com/holt-project/holt/server/metrics"
 	"github.com/holt-project/holt/server/peers"
 	"github.com/holt-project/holt/server/raftlog"
+	"github.com/holt-project/holt/server/registry/imagebackup"
+	"github.com/holt-project/holt/server/registry/replica"
 	"github.com/holt-project/holt/server/virtualip"
 )
 
@@ -46,7 +49,10 @@ type member struct {
 	keyring *keyring.Manager
 	gossip  *gossip.Pool
 	backups backup.Service
-	cutOff  api.CutOff
+	// images has the files of pushed images. imageUploader may be nil.
+	images        *replica.Replica
+	imageUploader *imagebackup.Uploader
+	cutOff        api.CutOff
 }
 
 // openMember opens the ports and the Raft storage. If it fails, it leaves nothing open.
@@ -87,12 +93,25 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 	if err != nil {
 		return nil, errors.Join(err, pool.Close(), raft.Close(context.Background()), port.Close())
 	}
-	return &member{identity: identity, clusterID: cluster, port: port,
-		kinds: reg, store: store, raft: raft, keys: keys, keyring: rotation, gossip: pool, backups: backups}, nil
+	m := &member{identity: identity, clusterID: cluster, port: port,
+		kinds: reg, store: store, raft: raft, keys: keys, keyring: rotation, gossip: pool, backups: backups}
+	if m.images, err = openImages(cfg, m); err == nil {
+		m.imageUploader, err = newImageUploader(cfg, m)
+	}
+	if err != nil {
+		return nil, errors.Join(err, m.close())
+	}
+	return m, nil
 }
 
 // servers returns a new transport to the other servers.
 func (m *member) servers() http.RoundTripper { return peers.Transport(m.identity.ClientTLS) }
+
+// ownAPI returns a new client of this server's API, which takes writes to a leader of any release.
+func (m *member) ownAPI(cfg *Config) *client.Client {
+	c, _ := client.NewFollowing([]string{cfg.url()}, m.identity.ClientTLS, "holt/"+cfg.Version) // fails only without a server
+	return c
+}
 
 func (m *member) log() raftlog.Log { return raftlog.Log{Raft: m.raft} }
 

@@ -103,7 +103,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	}
 	reporter := status.New(status.Config{Name: cfg.Name, Version: cfg.Version, BackupInterval: cfg.SnapshotInterval,
 		HeartbeatTimeout: cfg.HeartbeatTimeout, Store: m.store, Raft: m.raft, Keyring: m.keyring, Backups: m.backups,
-		Holder: virtualIP, VirtualIP: cfg.VirtualIP, Log: cfg.Log})
+		Images: m.images, ImageUploader: m.imageUploader, Holder: virtualIP, VirtualIP: cfg.VirtualIP, Log: cfg.Log})
 	plans := newPlans(cfg, m, users.authz, fields, c.services)
 	upgrader := upgrades.Handler(upgrades.Config{Process: cfg.Upgrades, Version: cfg.Version, Store: m.store, Raft: m.raft,
 		Agents: c.agents, TLS: m.identity.PeerTLS, Log: cfg.Log})
@@ -113,7 +113,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	follower := newFollower(cfg, m, renewal)
 	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
 	recordChanges, sampleMetrics := newHistory(cfg, m, users.authz, c.agents, own)
-	consolePort := newConsolePort(cfg, m, users, own)
+	consolePort, keepImages := newConsolePort(cfg, m, users, own), newRegistry(cfg, m, users.authz, own)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -144,6 +144,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		reporter.Run,
 		customKinds.Run,
 		recordChanges,
+		keepImages,
 		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
 		memory.ForServer().Run,
 	}

@@ -44,7 +44,7 @@ func config(t *testing.T, name string) server.Config {
 		Name: name, DataDir: filepath.Join(t.TempDir(), "data"), Bind: bind, Port: free(t, bind), GossipPort: 17946,
 		ClusterCIDR: netip.MustParsePrefix(server.DefaultClusterCIDR), ServiceCIDR: netip.MustParsePrefix(server.DefaultServiceCIDR),
 		HeartbeatTimeout: server.DefaultHeartbeatTimeout, ElectionTimeout: server.DefaultElectionTimeout, MinVoters: server.DefaultMinVoters,
-		Log: slog.New(slog.DiscardHandler),
+		ImageQuota: 8 << 20, Log: slog.New(slog.DiscardHandler),
 	}
 }
 

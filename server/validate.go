@@ -39,6 +39,9 @@ func (c *Config) validate() error {
 	if c.SnapshotInterval < 0 || c.SnapshotInterval > 0 && c.SnapshotKeep < 1 {
 		errs = errors.Join(errs, errors.New("--snapshot-interval must not be negative, and --snapshot-keep must be at least 1"))
 	}
+	if c.SnapshotS3Images && c.SnapshotS3 == "" {
+		errs = errors.Join(errs, errors.New("--snapshot-s3-images needs --snapshot-s3"))
+	}
 	if c.SnapshotS3 != "" && (c.SnapshotInterval == 0 || c.SnapshotS3Keep < 1) {
 		errs = errors.Join(errs, errors.New("--snapshot-s3 needs a --snapshot-interval, and a --snapshot-s3-keep of at least 1"))
 	}

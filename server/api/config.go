@@ -64,7 +64,8 @@ type Config struct {
 	// Extra are handlers by path prefix ("/holt/v1/"). They run after authentication, and after authorization of
 	// their path as a non-resource URL, and bound the bodies that they read.
 	Extra map[string]http.Handler
-	// Streams are like Extra, for answers without an end, by their exact path. They count as watches of the user.
+	// Streams are like Extra, for answers without an end. They count as watches of the user.
+	// A path that ends with a slash is a prefix, and no other path may begin with it.
 	Streams map[string]func(http.ResponseWriter, *http.Request, auth.User)
 	// Answers serve the ReviewOnly kinds and subresources, by the type of the body.
 	Answers map[schema.GroupVersionKind]Answer

@@ -55,7 +55,8 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 		return
 	}
 	t := traffic(r, info, s.cfg.Kinds.ByResource(info.gvr()))
-	t.LongRunning = t.LongRunning || s.cfg.Streams[info.Path] != nil
+	stream := s.stream(info)
+	t.LongRunning = t.LongRunning || stream != nil
 	x.is(s.cfg.Meter.Series(t))
 	attributes := info.attributes(user)
 	s.audited(x, r, attributes, forwarded)
@@ -73,7 +74,7 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 		s.proxy(x, &request{http: r, info: info, user: user, query: r.URL.Query(), id: x.id})
 		return
 	}
-	if stream := s.cfg.Streams[info.Path]; stream != nil {
+	if stream != nil {
 		feed := &request{http: r, user: user}
 		s.watching(x, feed, func() { stream(x, feed.http, user) })
 		return
@@ -144,6 +145,19 @@ func (s *Server) extra(path string) http.Handler {
 		}
 	}
 	return s.cfg.Extra[longest]
+}
+
+// stream returns the request's handler among the Streams, or nil.
+func (s *Server) stream(info RequestInfo) func(http.ResponseWriter, *http.Request, auth.User) {
+	if info.ResourceRequest {
+		return nil
+	}
+	for path, serve := range s.cfg.Streams {
+		if path == info.Path || strings.HasSuffix(path, "/") && strings.HasPrefix(info.Path, path) {
+			return serve
+		}
+	}
+	return nil
 }
 
 func under(path, root string) bool { return path == root || strings.HasPrefix(path, root+"/") }

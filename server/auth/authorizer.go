@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/server/protected"
 )
@@ -87,7 +88,7 @@ const ownPaths = "/holt/"
 
 // authorizesItself reports whether the path's handler authorizes each object. Such a path is open to every known user.
 func authorizesItself(verb, path string) bool {
-	return path == "/holt/v1/plan" && verb == "post" || strings.HasPrefix(path, "/holt/v1/console/") ||
+	return path == "/holt/v1/plan" && verb == "post" || strings.HasPrefix(path, "/holt/v1/console/") || strings.HasPrefix(path, images.Path) ||
 		verb == "get" && (path == "/holt/v1/diagnosis" || strings.HasPrefix(path, "/holt/v1/history/"))
 }
 

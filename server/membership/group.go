@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -39,9 +40,14 @@ type Changer interface {
 	Remove(ctx context.Context, name string) error
 }
 
+var errNeeded = errors.New("the cluster still needs the server")
+
 // Group lets administrators list and remove servers and transfer leadership. Any server lists the members itself, and
 // forwards changes to the leader.
 type Group struct {
+	// Needed, unless nil, fails if the cluster would lose data with the server. A removal by force ignores it.
+	Needed func(ctx context.Context, name string) error
+
 	observe Observer
 	change  Changer
 	// remember keeps that a member was removed on purpose.
@@ -56,7 +62,7 @@ type Group struct {
 // forwarding servers. servers reaches other servers with this server's certificate.
 func NewGroup(o Observer, c Changer, remember func(context.Context, consensus.Member) error, allow func(*http.Request) bool,
 	servers http.RoundTripper, log *slog.Logger) *Group {
-	return &Group{o, c, remember, allow, admin.Forwarder{Leader: o.Leader, Transport: servers}, log}
+	return &Group{nil, o, c, remember, allow, admin.Forwarder{Leader: o.Leader, Transport: servers}, log}
 }
 
 // Handler serves all of it, and join at the place where servers ask to become members.
@@ -189,6 +195,11 @@ func (g *Group) remove(ctx context.Context, name string, force bool) error {
 	if err != nil {
 		return err
 	}
+	if g.Needed != nil && !force {
+		if err := g.Needed(ctx, name); err != nil {
+			return fmt.Errorf("%w: %w", errNeeded, err)
+		}
+	}
 	for _, m := range g.observe.Members() {
 		if m.Name != name {
 			continue
@@ -222,6 +233,7 @@ var groupErrors = admin.Errors{
 	{Err: consensus.ErrLastVoter, Code: http.StatusConflict, Advice: "let another server join first"},
 	{Err: consensus.ErrQuorumAtRisk, Code: http.StatusConflict,
 		Advice: "start the servers that do not answer, or remove those first; --force removes it all the same"},
+	{Err: errNeeded, Code: http.StatusConflict, Advice: "wait until holt status names no server that lacks images; --force removes it all the same"},
 	{Err: consensus.ErrNoTransferTarget, Code: http.StatusConflict, Advice: "holt member list shows which servers vote and live"},
 	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "look at holt member list before you repeat it"},
 }

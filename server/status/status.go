@@ -13,6 +13,8 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/registry/imagebackup"
+	"github.com/holt-project/holt/server/registry/replica"
 	"github.com/holt-project/holt/server/virtualip"
 )
 
@@ -26,6 +28,9 @@ type Config struct {
 	Raft    *consensus.Server
 	Keyring *keyring.Manager
 	Backups backup.Service
+	Images  *replica.Replica
+	// ImageUploader may be nil.
+	ImageUploader *imagebackup.Uploader
 	// Holder competes for VirtualIP. It is nil without a virtual IP.
 	Holder    *virtualip.Address
 	VirtualIP netip.Addr
@@ -88,6 +93,8 @@ func (r *Reporter) Own() Status {
 		r.speed.problems(r.cfg.Name, st.Syncs),
 		virtualIPProblems(r.cfg.Holder, r.cfg.VirtualIP),
 		backupProblems(r.cfg.Store.View(), r.cfg.Backups.Uploads(), st.Leader == st.Name),
+		imageProblems(r.cfg.Images.Missing(), st.Leader == st.Name),
+		imageUploadProblems(r.cfg.ImageUploader.Failure(), r.cfg.Name),
 		startProblems(r.cfg.Raft),
 		capacityProblems(r.cfg.Raft),
 	)

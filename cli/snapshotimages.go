@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/server/registry/imagebackup"
+)
+
+func newSnapshotRestoreImages() *cobra.Command {
+	var store s3.Config
+	var kubeconfig string
+	cmd := &cobra.Command{
+		Use:   "restore-images FOLDER",
+		Short: "Upload the files of pushed images that the cluster lacks, after a restore",
+		Long: `Upload the files of pushed images that the cluster lacks, after a restore.
+
+FOLDER comes from holt snapshot save --images, or from --snapshot-s3-images. The command changes no object, and can be repeated.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
+				return copyImages(cmd, c, store, args[0], (*imagebackup.Client).Restore, "the cluster")
+			})
+		},
+	}
+	kubeconfigFlag(cmd, &kubeconfig)
+	s3Flags(cmd, &store)
+	return cmd
+}
+
+// saveImages copies the pushed images to the folder. Without a folder it says that the backup lacks them.
+func saveImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder string) error {
+	if folder != "" {
+		return copyImages(cmd, c, store, folder, (*imagebackup.Client).Save, folder)
+	}
+	if manifests, _ := imagebackup.Manifests(cmd.Context(), c); len(manifests) > 0 { // a failed hint must not fail a backup
+		cmd.PrintErrln("The backup lacks the files of the pushed images. --images FOLDER saves them too.")
+	}
+	return nil
+}
+
+func copyImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder string,
+	transfer func(*imagebackup.Client, context.Context) (imagebackup.Result, error), target string) error {
+	bar := newProgressBar(cmd.ErrOrStderr())
+	copier, err := imagebackup.NewClient(cmd.Context(), c, store, folder, bar.show)
+	if err != nil {
+		return err
+	}
+	r, err := transfer(copier, cmd.Context())
+	if bar.end(); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds all %d pushed images; %d files with %.1f MB were copied\n", target, r.Manifests, r.Blobs, float64(r.Bytes)/1e6)
+	return err
+}

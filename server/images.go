@@ -1,0 +1,54 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/peers"
+	"github.com/holt-project/holt/server/registry"
+	"github.com/holt-project/holt/server/registry/blobs"
+	"github.com/holt-project/holt/server/registry/imagebackup"
+	"github.com/holt-project/holt/server/registry/replica"
+)
+
+// openImages opens this server's files of the pushed images.
+func openImages(cfg *Config, m *member) (*replica.Replica, error) {
+	files, err := blobs.Open(blobs.Config{Dir: cfg.path("images"), Quota: cfg.ImageQuota, Reserve: cfg.ImageReserve, Space: datadir.Space})
+	if err != nil {
+		return nil, fmt.Errorf("open the pushed images: %w", err)
+	}
+	servers := func() (all []replica.Server) {
+		alive := peers.ServerAlive(m.gossip)
+		for _, s := range m.raft.Members() {
+			all = append(all, replica.Server{Name: s.Name, URL: "https://" + s.Address, Voter: s.Voter, Alive: s.Name == cfg.Name || alive(s.Name)})
+		}
+		return all
+	}
+	return replica.New(replica.Config{Name: cfg.Name, Blobs: files, Store: m.store, Linearize: m.log().Linearize, Servers: servers,
+		Transport: m.servers(), Log: cfg.Log}), nil
+}
+
+// newImageUploader returns nil unless the scheduled backups in S3 include the images.
+func newImageUploader(cfg *Config, m *member) (*imagebackup.Uploader, error) {
+	if !cfg.SnapshotS3Images {
+		return nil, nil
+	}
+	folder := fmt.Sprintf("%s/%.16s/_images", strings.TrimSuffix(cfg.SnapshotS3, "/"), m.clusterID) // no server has such a name
+	return imagebackup.NewUploader(m.images, cfg.S3, folder, cfg.SnapshotInterval, cfg.SnapshotS3Keep)
+}
+
+// newRegistry adds the routes of pushed images to own, and returns the service that keeps their files.
+func newRegistry(cfg *Config, m *member, authz auth.Rules, own routes) service {
+	self := m.ownAPI(cfg)
+	r := &registry.Registry{Replica: m.images, Authz: authz, Writer: self, AllStore: m.raft.Group().AllStore}
+	own.streams[images.Path], own.streams[replica.Path] = r.Serve, m.images.ServePeer
+	return func(ctx context.Context) {
+		defer self.Close()
+		defer r.Close()
+		m.images.Run(ctx)
+	}
+}

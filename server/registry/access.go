@@ -1,0 +1,94 @@
+package registry
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// refresh admits the call by a view that has every committed write.
+func (g *Registry) refresh(ctx context.Context, c *call) error {
+	if err := g.Replica.Linearize(ctx); err != nil {
+		return err
+	}
+	return g.admit(c)
+}
+
+// admit authorizes the call by the present view, and finds its namespace.
+func (g *Registry) admit(c *call) error {
+	c.view = g.Replica.Store.View()
+	namespace := c.ref.Namespace
+	if node, isNode := c.user.NodeName(); isNode {
+		if c.verb != "get" || !nodeNeeds(c.view, node, c.ref) {
+			return refuse(http.StatusForbidden, "DENIED", "node %s may only pull the images of its pods, and none of its pods in namespace %s names %s",
+				node, namespace, c.ref)
+		}
+	} else if !rights.Of(c.Context(), g.Authz, c.user)(c.verb, fsm.Key{Resource: images.TagStore, Namespace: namespace}) {
+		return refuse(http.StatusForbidden, "DENIED", "user %q cannot %s %s in namespace %s: ask for the role edit there",
+			c.user.Name, c.verb, images.TagStore, namespace)
+	}
+	ns, found := c.view.Get(fsm.Key{Resource: "namespaces", Name: namespace})
+	switch {
+	case !found:
+		return refuse(http.StatusNotFound, "NAME_UNKNOWN", "namespace %s does not exist: kubectl create namespace %[1]s", namespace)
+	case c.verb == "create" && ns.Value.GetDeletionTimestamp() != nil:
+		return refuse(http.StatusForbidden, "DENIED", "namespace %s is being deleted: wait, and create it again", namespace)
+	}
+	c.space = string(ns.Value.GetUID())
+	return nil
+}
+
+// nodeNeeds reports whether the tag, manifest or blob belongs to an image of one of the node's pods.
+// Mirror pods do not count, because a node can make them in any namespace.
+func nodeNeeds(v fsm.View, node string, wanted images.Reference) bool {
+	seen := map[string]bool{}
+	for o := range v.ByIndex("pods", kinds.ByNode, node) {
+		pod := o.Value.(*corev1.Pod)
+		if _, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]; mirror || pod.Namespace != wanted.Namespace {
+			continue
+		}
+		for _, image := range imagesOf(&pod.Spec) {
+			named, ok := images.Parse(image)
+			if named.Digest != "" {
+				named.Tag = ""
+			}
+			if ok && named.Repository() == wanted.Repository() && (named == wanted || contains(v, named, wanted.Digest, seen)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func imagesOf(spec *corev1.PodSpec) (names []string) {
+	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
+		names = append(names, c.Image)
+	}
+	for _, c := range spec.EphemeralContainers {
+		names = append(names, c.Image)
+	}
+	for _, v := range spec.Volumes {
+		if v.Image != nil {
+			names = append(names, v.Image.Reference)
+		}
+	}
+	return names
+}
+
+// contains reports whether the image or one of its members has the blob. It skips the manifests in seen, and adds to them.
+func contains(v fsm.View, image images.Reference, digest string, seen map[string]bool) bool {
+	m := resolve(v, image)
+	if m == nil || seen[m.Name] {
+		return false
+	}
+	seen[m.Name] = true
+	return slices.ContainsFunc(m.Spec.Blobs, func(b images.Blob) bool { return b.Digest == digest }) ||
+		slices.ContainsFunc(m.Spec.Manifests, func(member string) bool { return contains(v, at(image, member), digest, seen) })
+}

@@ -1,0 +1,85 @@
+package blobs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/opencontainers/go-digest"
+)
+
+// checkEvery is how long a check of a blob's content holds, so that a rollout on many nodes hashes the blob only once.
+const checkEvery = time.Minute
+
+// Reader reads a blob. It checks the content if it reads all of it in order.
+type Reader struct {
+	// Err is the last error of Read, for callers of http.ServeContent, which drops it.
+	Err error
+
+	store *Store
+	key   Key
+	entry *entry
+	file  *os.File
+	// check is nil if no check is due. It has got the first checkedTo bytes.
+	check             digest.Verifier
+	offset, checkedTo int64
+}
+
+// Read opens a blob, or fails with fs.ErrNotExist.
+func (s *Store) Read(k Key) (r *Reader, err error) {
+	r, err = &Reader{store: s, key: k}, fs.ErrNotExist
+	s.find(k, func(e *entry) {
+		if r.entry = e; time.Since(e.checked) >= checkEvery {
+			r.check = digest.Digest(k.Digest).Verifier()
+		}
+		r.file, err = os.Open(s.path(k))
+	})
+	return r, err
+}
+
+// Read implements io.Reader.
+func (r *Reader) Read(p []byte) (int, error) {
+	n, err := r.file.Read(p)
+	if r.check != nil && r.offset == r.checkedTo {
+		_, _ = r.check.Write(p[:n]) // a hash does not fail
+		if r.checkedTo += int64(n); r.checkedTo == r.entry.size {
+			if wrong := r.conclude(); wrong != nil {
+				n, err = 0, wrong
+			}
+		}
+	}
+	if r.offset += int64(n); err != nil && err != io.EOF {
+		r.Err = err
+	}
+	return n, err
+}
+
+func (r *Reader) conclude() error {
+	s := r.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.check.Verified() {
+		r.entry.checked, r.check = time.Now(), nil
+		return nil
+	}
+	err := fmt.Errorf("%s: %w, so it is removed: check the disk", r.file.Name(), ErrDigest)
+	if s.entries[r.key] == r.entry {
+		err = errors.Join(err, s.remove(r.key))
+	}
+	return err
+}
+
+// ReadAt implements io.ReaderAt. It checks nothing.
+func (r *Reader) ReadAt(p []byte, offset int64) (int, error) { return r.file.ReadAt(p, offset) }
+
+// Seek implements io.Seeker.
+func (r *Reader) Seek(offset int64, whence int) (_ int64, err error) {
+	r.offset, err = r.file.Seek(offset, whence)
+	return r.offset, err
+}
+
+// Close implements io.Closer.
+func (r *Reader) Close() error { return r.file.Close() }

@@ -1,0 +1,165 @@
+package blobs
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/internal/contract/images"
+)
+
+const (
+	// Lease is how long a push may rely on a blob that no manifest names yet.
+	Lease = 15 * time.Minute
+	// fileCost is what each file counts in addition to its size. So the quota also bounds the inodes, and the memory.
+	fileCost = 64 << 10
+	uploads  = "uploads"
+)
+
+// ErrNoRoom says that the quota or the reserve refuses a write.
+var ErrNoRoom = errors.New("no room for images")
+
+// Key names a blob. The caller has validated both fields.
+type Key struct{ Space, Digest string }
+
+// Config describes a Store.
+type Config struct {
+	Dir string
+	// Quota and Reserve are bytes.
+	Quota, Reserve int64
+	// Space returns the bytes of the file system of a folder.
+	Space func(dir string) (free, size uint64, err error)
+}
+
+// Store is the folder of the blobs.
+type Store struct {
+	cfg Config
+
+	mu      sync.Mutex
+	entries map[Key]*entry // guarded by mu, like the names of the files
+	used    int64          // guarded by mu; includes the uploads
+}
+
+type entry struct {
+	size int64
+	// These are the last times of a Hold, of a Sweep that found the blob in use, and of a check of its content.
+	held, needed, checked time.Time
+}
+
+// Open reads the folder. It makes no file before the first upload.
+func Open(cfg Config) (*Store, error) {
+	s := &Store{cfg: cfg, entries: map[Key]*entry{}}
+	if err := os.RemoveAll(filepath.Join(cfg.Dir, uploads)); err != nil {
+		return nil, err
+	}
+	names, err := fs.Glob(os.DirFS(cfg.Dir), "*/sha*")
+	for _, name := range names {
+		digest, ok := images.DigestOf(filepath.Base(name))
+		if info, err := os.Stat(filepath.Join(cfg.Dir, name)); ok && err == nil {
+			s.entries[Key{filepath.Dir(name), digest}] = &entry{size: info.Size(), held: time.Now()}
+			s.used += info.Size() + fileCost
+		}
+	}
+	return s, err
+}
+
+func (s *Store) path(k Key) string {
+	return filepath.Join(s.cfg.Dir, k.Space, images.FileName(k.Digest))
+}
+
+// Used returns the bytes that count against the quota.
+func (s *Store) Used() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.used
+}
+
+// Stat returns the size of a blob, if the store has it.
+func (s *Store) Stat(k Key) (size int64, ok bool) { return s.find(k, func(*entry) {}) }
+
+// Hold is like Stat, and keeps the blob for Lease.
+func (s *Store) Hold(k Key) (size int64, ok bool) {
+	return s.find(k, func(e *entry) { e.held = time.Now() })
+}
+
+// find also notices a file that was deleted or cut by hand.
+func (s *Store) find(k Key, found func(*entry)) (size int64, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entries[k]
+	if e == nil {
+		return 0, false
+	}
+	if info, err := os.Stat(s.path(k)); err != nil || info.Size() != e.size {
+		return 0, false // a Commit or a Sweep replaces the entry
+	}
+	found(e)
+	return e.size, true
+}
+
+// Sweep removes the blobs that were neither needed nor held for the time keep. needed must know every manifest that was
+// committed before asOf.
+func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, keep time.Duration) (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k, e := range s.entries {
+		if needed[k] {
+			e.needed = asOf
+		} else if asOf.Sub(e.held) >= max(keep, Lease) && asOf.Sub(e.needed) >= keep {
+			err = errors.Join(err, s.remove(k))
+		}
+	}
+	return err
+}
+
+// remove needs mu.
+func (s *Store) remove(k Key) error {
+	if err := os.Remove(s.path(k)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	s.forget(k)
+	_ = os.Remove(filepath.Dir(s.path(k))) // fails unless the folder is empty
+	return nil
+}
+
+// forget needs mu.
+func (s *Store) forget(k Key) {
+	if e := s.entries[k]; e != nil {
+		s.used -= e.size + fileCost
+		delete(s.entries, k)
+	}
+}
+
+// Fits fails with ErrNoRoom unless there is room for more bytes.
+func (s *Store) Fits(more int64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fits(more)
+}
+
+func (s *Store) fits(more int64) error {
+	if more > s.cfg.Quota-s.used {
+		return fmt.Errorf("%w: they would exceed the --image-quota of %d MiB", ErrNoRoom, s.cfg.Quota>>20)
+	}
+	free, _, err := s.cfg.Space(s.cfg.Dir)
+	if err == nil && more > int64(free)-s.cfg.Reserve {
+		return fmt.Errorf("%w: the disk is too full: it has %d MiB free, and --image-reserve keeps %d MiB for the cluster's state",
+			ErrNoRoom, free>>20, s.cfg.Reserve>>20)
+	}
+	return err
+}
+
+// take counts more bytes as used, if they fit.
+func (s *Store) take(more int64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.fits(more)
+	if err == nil {
+		s.used += more
+	}
+	return err
+}

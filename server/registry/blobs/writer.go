@@ -1,0 +1,173 @@
+package blobs
+
+import (
+	_ "crypto/sha256" // package digest finds the hashes by their registration
+	_ "crypto/sha512"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/opencontainers/go-digest"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+const (
+	bufferSize = 128 << 10
+	// syncEvery bounds a Writer's unsynced bytes to twice this number. A sync of Raft's log may have to wait for them.
+	syncEvery = 8 << 20
+)
+
+// ErrDigest says that content has another digest than its name.
+var ErrDigest = errors.New("the content does not match its digest")
+
+// Writer is an unfinished blob. After an error, only Close may be called.
+type Writer struct {
+	store   *Store
+	reclaim func()
+	file    *os.File
+	sum     digest.Digester
+	// taken counts against the quota. A sync has begun for the first syncedTo bytes, and reports to synced.
+	size, taken, syncedTo int64
+	synced                chan error
+}
+
+// Create begins a blob. The Writer calls reclaim before it fails with ErrNoRoom, and then tries once more.
+func (s *Store) Create(reclaim func()) (*Writer, error) {
+	w := &Writer{store: s, reclaim: reclaim, sum: digest.SHA256.Digester(), synced: make(chan error, 1)}
+	w.synced <- nil
+	dir := filepath.Join(s.cfg.Dir, uploads)
+	err := os.MkdirAll(dir, 0o700)
+	if err == nil {
+		err = w.take(fileCost)
+	}
+	if err == nil {
+		w.file, err = os.CreateTemp(dir, "")
+	}
+	if err != nil {
+		w.Close()
+		return nil, withRoom(err)
+	}
+	return w, nil
+}
+
+func withRoom(err error) error {
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("%w: the disk is full", ErrNoRoom)
+	}
+	return err
+}
+
+func (w *Writer) reclaiming(try func(int64) error, bytes int64) error {
+	if err := try(bytes); !errors.Is(err, ErrNoRoom) {
+		return err
+	}
+	w.reclaim()
+	return try(bytes)
+}
+
+func (w *Writer) take(bytes int64) error {
+	err := w.reclaiming(w.store.take, bytes)
+	if err == nil {
+		w.taken += bytes
+	}
+	return err
+}
+
+// Append adds all of r. If the announced size does not fit, Append fails before it reads. A negative size is unknown.
+func (w *Writer) Append(r io.Reader, announced int64) error {
+	err := w.reclaiming(w.store.Fits, max(announced, 0))
+	buffer := make([]byte, bufferSize)
+	for err == nil {
+		filled := 0
+		for n := 0; filled < len(buffer) && err == nil; filled += n { // io.ReadFull would hide a body that ends too early
+			n, err = r.Read(buffer[filled:])
+		}
+		if err := w.write(buffer[:filled]); err != nil {
+			return withRoom(err)
+		}
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}
+
+func (w *Writer) write(p []byte) error {
+	if err := w.take(int64(len(p))); err != nil {
+		return err
+	}
+	if _, err := io.MultiWriter(w.sum.Hash(), w.file).Write(p); err != nil {
+		return err
+	}
+	if w.size += int64(len(p)); w.size-w.syncedTo < syncEvery {
+		return nil
+	}
+	w.syncedTo = w.size
+	err := <-w.synced
+	go func(f *os.File) { w.synced <- f.Sync() }(w.file)
+	return err
+}
+
+// Size returns the number of bytes so far.
+func (w *Writer) Size() int64 { return w.size }
+
+// Digest returns the SHA-256 digest of the bytes so far.
+func (w *Writer) Digest() string { return w.sum.Digest().String() }
+
+// Content returns the bytes so far.
+func (w *Writer) Content() io.Reader { return io.NewSectionReader(w.file, 0, w.size) }
+
+// Commit makes the content the blob k, or fails with ErrDigest. Only Close may follow.
+func (w *Writer) Commit(k Key) (err error) {
+	got := w.sum.Digest()
+	if algorithm := digest.Digest(k.Digest).Algorithm(); algorithm != digest.SHA256 {
+		if got, err = algorithm.FromReader(w.Content()); err != nil {
+			return err
+		}
+	}
+	if got.String() != k.Digest {
+		return fmt.Errorf("%w: its %d bytes have %s, not %s", ErrDigest, w.size, got, k.Digest)
+	}
+	if err = errors.Join(<-w.synced, w.file.Sync()); err == nil {
+		err = w.rename(k)
+	}
+	return withRoom(err)
+}
+
+// rename syncs the folders under the lock, because a Hold promises that the blob survives a power cut.
+func (w *Writer) rename(k Key) error {
+	s := w.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	dir := filepath.Dir(s.path(k))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := os.Rename(w.file.Name(), s.path(k)); err != nil {
+		return err
+	}
+	if err := errors.Join(datadir.Sync(dir), datadir.Sync(s.cfg.Dir), datadir.Sync(filepath.Dir(s.cfg.Dir))); err != nil {
+		return err
+	}
+	s.forget(k)
+	s.entries[k] = &entry{size: w.size, held: time.Now(), checked: time.Now()}
+	w.taken = 0 // the bytes now count as the blob's
+	return nil
+}
+
+// Close discards the content, unless it was committed.
+func (w *Writer) Close() {
+	if w.file != nil {
+		_ = w.file.Close()           // Commit has synced what matters
+		_ = os.Remove(w.file.Name()) // the next Open removes what stays
+	}
+	w.store.mu.Lock()
+	defer w.store.mu.Unlock()
+	w.store.used -= w.taken
+	w.file, w.taken = nil, 0
+}

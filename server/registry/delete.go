@@ -1,0 +1,47 @@
+package registry
+
+import (
+	"net/http"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// deleteManifest deletes one tag, or a manifest with all its tags.
+func (g *Registry) deleteManifest(c *call) error {
+	m, err := g.findManifest(c)
+	if err != nil {
+		return err
+	}
+	id, whole := kinds.ManifestID(m.Namespace, m.Spec.Repository, m.Spec.Digest), c.ref.Tag == ""
+	for index := range c.view.ByIndex(images.ManifestStore, kinds.ByManifest, id) {
+		if whole {
+			return refuse(http.StatusConflict, "DENIED", "the index %s contains the manifest: delete the index first", index.Name)
+		}
+	}
+	for tag := range c.view.ByIndex(images.TagStore, kinds.ByManifest, id) {
+		if whole || tag.Key == tagKey(c.ref) {
+			if err := g.Writer.Delete(c.Context(), images.Tags, m.Namespace, tag.Name, ifUnchanged(tag.Value)); failed(err) {
+				return err
+			}
+		}
+	}
+	if whole {
+		if err := g.Writer.Delete(c.Context(), images.Manifests, m.Namespace, m.Name, metav1.DeleteOptions{}); failed(err) {
+			return err
+		}
+	}
+	_ = g.Replica.Linearize(c.Context()) // only for the client's next read by digest, which does not wait for the leader
+	c.w.WriteHeader(http.StatusAccepted)
+	return nil
+}
+
+func ifUnchanged(obj fsm.Value) metav1.DeleteOptions {
+	return *metav1.NewRVDeletionPrecondition(obj.GetResourceVersion())
+}
+
+func failed(deletion error) bool { return deletion != nil && !apierrors.IsNotFound(deletion) }

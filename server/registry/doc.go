@@ -1,0 +1,13 @@
+// Package registry serves the OCI distribution API for the images that the servers keep. DESIGN.md gives the reasons.
+//
+//	upload -> blobs (this disk) -> replica (a majority of the servers) -> ImageManifest -> ImageTag
+//
+// Invariants:
+//
+//   - A manifest is written only while a majority holds its blobs, and a tag only after its manifest.
+//   - A request reaches only the blobs of the namespace in its path, whatever digest it names.
+//   - A node reads only the manifests and blobs of its pods' images.
+//   - Blobs and manifests go to the disk as they arrive. Only one manifest at a time is parsed.
+//
+// Any goroutine may use a Registry.
+package registry

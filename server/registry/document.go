@@ -1,0 +1,84 @@
+package registry
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/google/go-containerregistry/pkg/v1/types"
+
+	"github.com/holt-project/holt/internal/contract/images"
+)
+
+const (
+	maxManifest = 4 << 20
+	// maxParts bounds the layers of an image, and the manifests of an index with all its nested indexes.
+	maxParts = 1000
+)
+
+// document is a manifest or an index. Its lists are arrays, because the decoder skips what an array has no room for.
+type document struct {
+	SchemaVersion     int
+	MediaType         types.MediaType
+	ArtifactType      string
+	Config, Subject   *descriptor
+	Layers, Manifests [maxParts + 1]*descriptor
+	Annotations       json.RawMessage
+}
+
+type descriptor struct {
+	images.Blob
+	MediaType types.MediaType
+	URLs      [1]string
+}
+
+func (g *Registry) parse(r io.Reader) (*document, error) {
+	g.parsing.Lock()
+	defer g.parsing.Unlock()
+	data, err := io.ReadAll(r)
+	if err != nil {
+		return nil, err
+	}
+	d := new(document)
+	return d, json.Unmarshal(data, d)
+}
+
+// spec validates the document, whose own blob is self. contentType counts only if the document names no media type.
+func (d *document) spec(self images.Blob, contentType string) (images.ManifestSpec, error) {
+	kind := cmp.Or(d.MediaType, types.MediaType(contentType))
+	s := images.ManifestSpec{Digest: self.Digest, MediaType: string(kind), Blobs: []images.Blob{self}}
+	content, members := present(append(d.Layers[:], d.Config)...), present(d.Manifests[:]...)
+	switch {
+	case d.SchemaVersion != 2 || !kind.IsImage() && !kind.IsIndex():
+		return s, fmt.Errorf("it has schema %d and the media type %.100q: push an image or index of OCI, or of Docker's schema 2", d.SchemaVersion, kind)
+	case d.Layers[maxParts] != nil || d.Manifests[maxParts] != nil:
+		return s, fmt.Errorf("it has more than %d layers or manifests", maxParts)
+	case kind.IsImage() && (d.Config == nil || len(members) > 0), kind.IsIndex() && len(content) > 0:
+		return s, errors.New("an image has a config and layers, and an index has only manifests")
+	}
+	for _, p := range slices.Concat(content, members, present(d.Subject)) {
+		if !images.IsDigest(p.Digest) || p.Size < 0 {
+			return s, fmt.Errorf("%.80q with %d bytes is not a valid descriptor", p.Digest, p.Size)
+		}
+	}
+	for _, p := range content {
+		if foreign := !p.MediaType.IsDistributable() && p.URLs[0] != ""; !foreign && !slices.Contains(s.Blobs, p.Blob) {
+			s.Blobs = append(s.Blobs, p.Blob)
+		}
+	}
+	for _, p := range members {
+		s.Manifests = append(s.Manifests, p.Digest)
+	}
+	slices.Sort(s.Manifests)
+	if s.Manifests = slices.Compact(s.Manifests); d.Subject != nil {
+		s.Subject = d.Subject.Digest
+	}
+	return s, nil
+}
+
+func present(all ...*descriptor) []*descriptor {
+	return slices.DeleteFunc(slices.Clone(all), func(p *descriptor) bool { return p == nil })
+}

@@ -1,0 +1,122 @@
+package imagebackup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/s3"
+)
+
+// namedFailures bounds the images in an error.
+const namedFailures = 10
+
+// Client copies blobs between a cluster and a folder.
+type Client struct {
+	api      *client.Client
+	folder   folder
+	files    map[string]int64
+	progress backup.Progress
+}
+
+// Result counts the cluster's manifests, and the blobs that had to be copied.
+type Result struct {
+	Manifests, Blobs int
+	Bytes            int64
+}
+
+// NewClient lists the folder at address, which is a path or begins with s3://.
+func NewClient(ctx context.Context, api *client.Client, store s3.Config, address string, progress backup.Progress) (*Client, error) {
+	f, err := openFolder(store, address)
+	if err != nil {
+		return nil, err
+	}
+	files, err := f.sizes(ctx)
+	return &Client{api, f, files, progress}, err
+}
+
+// Manifests lists the manifests of all namespaces. A server without the kind has no manifests.
+func Manifests(ctx context.Context, api *client.Client) ([]images.Manifest, error) {
+	var list images.List[images.ManifestSpec]
+	err := api.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(images.Manifests, "", "", "")}, &list)
+	if apierrors.IsNotFound(err) {
+		err = nil
+	}
+	return list.Items, err
+}
+
+// Save copies the blobs that the folder lacks.
+func (c *Client) Save(ctx context.Context) (Result, error) {
+	return c.forEach(ctx, func(path string, b images.Blob) (bool, error) {
+		name := images.FileName(b.Digest)
+		if size, ok := c.files[name]; ok && size == b.Size {
+			return false, nil
+		}
+		content, err := c.api.Stream(ctx, client.Request{Method: http.MethodGet, Path: path + b.Digest})
+		if err != nil {
+			return false, err
+		}
+		defer content.Close()
+		if err := c.folder.put(ctx, b, c.progress.Reader(name[:19], content, b.Size)); err != nil {
+			return false, err
+		}
+		c.files[name] = b.Size
+		return true, nil
+	})
+}
+
+// Restore uploads the blobs that the cluster lacks.
+func (c *Client) Restore(ctx context.Context) (Result, error) {
+	return c.forEach(ctx, func(path string, b images.Blob) (bool, error) {
+		if err := c.api.Do(ctx, client.Request{Method: http.MethodHead, Path: path + b.Digest}, nil); !apierrors.IsNotFound(err) {
+			return false, err
+		}
+		name := images.FileName(b.Digest)
+		if _, ok := c.files[name]; !ok {
+			return false, fmt.Errorf("the folder has no file %s: name another folder, or push the image again", name)
+		}
+		open := func() (io.ReadCloser, error) {
+			content, err := c.folder.get(ctx, name)
+			return struct {
+				io.Reader
+				io.Closer
+			}{c.progress.Reader(name[:19], content, b.Size), content}, err
+		}
+		return true, c.api.Do(ctx, client.Request{Method: http.MethodPost, Path: path + "uploads/", Query: "digest=" + b.Digest,
+			Body: open, ContentType: "application/octet-stream"}, nil)
+	})
+}
+
+// forEach calls transfer for each blob, with the path of its repository's blobs. A failed image does not stop the others.
+func (c *Client) forEach(ctx context.Context, transfer func(path string, b images.Blob) (copied bool, err error)) (Result, error) {
+	manifests, err := Manifests(ctx, c.api)
+	r := Result{Manifests: len(manifests)}
+	var failures []error
+	for _, m := range manifests {
+		ref := images.Reference{Namespace: m.Namespace, Name: m.Spec.Repository, Digest: m.Spec.Digest}
+		for _, b := range m.Spec.Blobs {
+			if !images.IsDigest(b.Digest) { // it becomes a file's name
+				return r, fmt.Errorf("the server lists the invalid digest %.80q", b.Digest)
+			}
+			if copied, err := transfer(images.Path+ref.Repository()+"/blobs/", b); ctx.Err() != nil {
+				return r, ctx.Err()
+			} else if err != nil {
+				failures = append(failures, fmt.Errorf("%s: %w", ref, err))
+				break
+			} else if copied {
+				r.Blobs, r.Bytes = r.Blobs+1, r.Bytes+b.Size
+			}
+		}
+	}
+	if n := len(failures); n > 0 {
+		err = fmt.Errorf("%d of %d images were not copied:\n%w", n, r.Manifests, errors.Join(failures[:min(n, namedFailures)]...))
+	}
+	return r, err
+}

@@ -1,0 +1,47 @@
+package registry
+
+import (
+	"net/http"
+
+	"github.com/holt-project/holt/internal/contract/images"
+)
+
+func (g *Registry) getBlob(c *call) error {
+	if c.Method == http.MethodHead { // a push will skip the blob
+		g.Replica.Blobs.Hold(c.key(c.ref.Digest))
+	}
+	return g.send(c, c.ref.Digest, "application/octet-stream", "BLOB_UNKNOWN")
+}
+
+func (g *Registry) getManifest(c *call) error {
+	m, err := g.findManifest(c)
+	if err != nil {
+		return err
+	}
+	// A pusher that finds the manifest sends nothing. So an image that has lost a blob must look absent.
+	if _, node := c.user.NodeName(); c.Method == http.MethodHead && !node {
+		if _, err := g.closure(c.Context(), c, m.Spec); err != nil {
+			return orUnknown(err, http.StatusNotFound, "MANIFEST_UNKNOWN")
+		}
+	}
+	return g.send(c, m.Spec.Digest, m.Spec.MediaType, "MANIFEST_UNKNOWN")
+}
+
+func (g *Registry) findManifest(c *call) (*images.Manifest, error) {
+	if m := resolve(c.view, c.ref); m != nil {
+		return m, nil
+	}
+	if err := g.refresh(c.Context(), c); err != nil {
+		return nil, err
+	}
+	if m := resolve(c.view, c.ref); m != nil {
+		return m, nil
+	}
+	return nil, refuse(http.StatusNotFound, "MANIFEST_UNKNOWN", "the servers have no image %.400q: send it with holt push", c.ref)
+}
+
+func (g *Registry) send(c *call, digest, mediaType, unknown string) error {
+	c.w.Header().Set("Content-Type", mediaType)
+	c.w.Header().Set(headerDigest, digest)
+	return orUnknown(g.Replica.Serve(c.w, c.Request, c.key(digest)), http.StatusNotFound, unknown)
+}

@@ -1,0 +1,99 @@
+package registry
+
+import (
+	"fmt"
+	"math"
+	"net/http"
+
+	"github.com/holt-project/holt/internal/contract/images"
+)
+
+// newUpload refuses before the first byte if the image's objects could not be written afterwards.
+func (g *Registry) newUpload(c *call) (*upload, error) {
+	for _, resource := range []string{images.ManifestStore, images.TagStore} {
+		if err := g.AllStore(c.Context(), resource); err != nil {
+			return nil, refuse(http.StatusConflict, "UNSUPPORTED", "the cluster's first image needs all servers: %v", err)
+		}
+	}
+	return g.uploads.begin(c.space, g.Replica.Create)
+}
+
+// beginUpload ignores the source of a mount: the repositories of a namespace share their blobs, and other namespaces are closed.
+func (g *Registry) beginUpload(c *call) error {
+	if digest := c.URL.Query().Get("mount"); images.IsDigest(digest) {
+		if _, err := g.Replica.Size(c.Context(), c.key(digest)); err == nil {
+			return c.created("blobs", digest)
+		}
+	}
+	u, err := g.newUpload(c)
+	switch {
+	case err != nil:
+		return err
+	case c.URL.Query().Has("digest"):
+		return g.finishUpload(c, u)
+	}
+	g.park(c, u)
+	c.w.WriteHeader(http.StatusAccepted)
+	return nil
+}
+
+func (g *Registry) continueUpload(c *call) error {
+	u := g.uploads.take(uploadKey{c.space, c.upload})
+	switch {
+	case u == nil:
+		return refuse(http.StatusNotFound, "BLOB_UPLOAD_UNKNOWN", "the upload has ended, is busy, or was begun at another server: push again")
+	case c.Method == http.MethodGet:
+		g.park(c, u)
+		c.w.WriteHeader(http.StatusNoContent)
+	case c.Method == http.MethodDelete:
+		g.uploads.end(u)
+		c.w.WriteHeader(http.StatusNoContent)
+	case !continuesAt(c.Request, u.Size()):
+		defer g.park(c, u)
+		return refuse(http.StatusRequestedRangeNotSatisfiable, "BLOB_UPLOAD_INVALID",
+			"the Content-Range must begin at byte %d, and match the length of the body", u.Size())
+	case c.Method == http.MethodPut:
+		return g.finishUpload(c, u)
+	default:
+		if err := c.receive(u.Writer, math.MaxInt64); err != nil {
+			g.uploads.end(u)
+			return err
+		}
+		g.park(c, u)
+		c.w.WriteHeader(http.StatusAccepted)
+	}
+	return nil
+}
+
+func continuesAt(r *http.Request, size int64) bool {
+	var first, last int64
+	text := r.Header.Get("Content-Range")
+	_, err := fmt.Sscanf(text, "%d-%d", &first, &last)
+	return text == "" || err == nil && first == size && (r.ContentLength < 0 || r.ContentLength == last-first+1)
+}
+
+// park keeps the upload for the next request, and tells the client where to continue.
+func (g *Registry) park(c *call, u *upload) {
+	c.w.Header().Set("Location", c.location("blobs/uploads/"+u.id))
+	c.w.Header().Set("Docker-Upload-Uuid", u.id)
+	c.w.Header().Set("Range", fmt.Sprintf("0-%d", max(u.Size()-1, 0)))
+	g.uploads.park(u)
+}
+
+func (g *Registry) finishUpload(c *call, u *upload) error {
+	defer g.uploads.end(u)
+	digest := c.URL.Query().Get("digest")
+	if err := checkDigest(digest); err != nil {
+		return err
+	}
+	if err := c.receive(u.Writer, math.MaxInt64); err != nil {
+		return err
+	}
+	if err := u.Commit(c.key(digest)); err != nil {
+		return err
+	}
+	if err := g.Replica.Spread(c.Context(), c.space, images.Blob{Digest: digest, Size: u.Size()}); err != nil {
+		return err
+	}
+	return c.created("blobs", digest)
+}

@@ -1,0 +1,168 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/server/registry/blobs"
+)
+
+const (
+	// A server has askTimeout to say whether it has a blob. It has less if gossip has given it up.
+	askTimeout, askDeadTimeout = 10 * time.Second, 500 * time.Millisecond
+	// StallTimeout ends a transfer without progress.
+	StallTimeout = time.Minute
+)
+
+// ErrUnknown says that a blob was not found.
+var ErrUnknown = errors.New("no server that answers has the blob")
+
+func (r *Replica) request(ctx context.Context, method string, s Server, k blobs.Key, byteRange string, body []byte) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, s.URL+Path+k.Space+"/"+k.Digest, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	if byteRange != "" {
+		req.Header.Set("Range", byteRange)
+	}
+	return r.Transport.RoundTrip(req)
+}
+
+// holder is a server that has a blob.
+type holder struct {
+	Server
+	size int64
+}
+
+// locate returns the first other server that has the blob, or fails with ErrUnknown.
+func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (*holder, error) {
+	others := slices.DeleteFunc(r.Servers(), func(s Server) bool { return s.Name == r.Name || slices.Contains(except, s.Name) })
+	answers := make(chan *holder, len(others))
+	for _, s := range others {
+		go func() { answers <- r.ask(ctx, s, k) }()
+	}
+	for range others {
+		if h := <-answers; h != nil {
+			return h, nil
+		}
+	}
+	return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w %s", ErrUnknown, k.Digest))
+}
+
+func (r *Replica) ask(ctx context.Context, s Server, k blobs.Key) *holder {
+	timeout := askTimeout
+	if !s.Alive {
+		timeout = askDeadTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	resp, err := r.request(ctx, http.MethodHead, s, k, "", nil)
+	if err != nil {
+		return nil
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil
+	}
+	return &holder{s, resp.ContentLength}
+}
+
+// Size returns the size of a blob that any server has.
+func (r *Replica) Size(ctx context.Context, k blobs.Key) (int64, error) {
+	if size, ok := r.Blobs.Hold(k); ok {
+		return size, nil
+	}
+	h, err := r.locate(ctx, k)
+	if err != nil {
+		return 0, err
+	}
+	return h.size, nil
+}
+
+// obtain fetches the blobs for which has does not report the right size.
+func (r *Replica) obtain(ctx context.Context, space string, list []images.Blob, has func(blobs.Key) (int64, bool)) error {
+	for _, b := range list {
+		k := blobs.Key{Space: space, Digest: b.Digest}
+		if size, ok := has(k); ok && size == b.Size {
+			continue
+		}
+		select {
+		case done := <-r.fetches.DoChan(space+b.Digest, func() (any, error) { return nil, r.fetch(k) }):
+			if done.Err != nil {
+				return done.Err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// fetch tries each server that has the blob.
+func (r *Replica) fetch(k blobs.Key) (failure error) {
+	if err := r.slots.Acquire(r.life, 1); err != nil {
+		return err
+	}
+	defer r.slots.Release(1)
+	for tried := []string{}; ; {
+		h, err := r.locate(r.life, k, tried...)
+		if err != nil {
+			return cmp.Or(failure, err)
+		}
+		if err = r.download(h, k); err == nil || errors.Is(err, blobs.ErrNoRoom) {
+			return err
+		}
+		tried, failure = append(tried, h.Name), fmt.Errorf("fetch from server %s: %v", h.Name, err)
+	}
+}
+
+func (r *Replica) download(from *holder, k blobs.Key) error {
+	w, err := r.Create()
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	ctx, cancel := context.WithCancelCause(r.life)
+	defer cancel(nil)
+	stall := time.AfterFunc(StallTimeout, func() { cancel(errors.New("the transfer has stalled")) })
+	defer stall.Stop()
+	resp, err := r.request(ctx, http.MethodGet, from.Server, k, "", nil)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return errors.New(resp.Status)
+	}
+	if err := w.Append(BeforeRead{resp.Body, func() { stall.Reset(StallTimeout) }}, from.size); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return w.Commit(k)
+}
+
+// BeforeRead is a reader that calls Do before each read, to move a deadline.
+type BeforeRead struct {
+	io.Reader
+	Do func()
+}
+
+func (b BeforeRead) Read(p []byte) (int, error) {
+	b.Do()
+	return b.Reader.Read(p)
+}
+
+// Open reads a blob. It fetches the blob first if this server lacks it.
+func (r *Replica) Open(ctx context.Context, space string, b images.Blob) (*blobs.Reader, error) {
+	if err := r.obtain(ctx, space, []images.Blob{b}, r.Blobs.Stat); err != nil {
+		return nil, err
+	}
+	return r.Blobs.Read(blobs.Key{Space: space, Digest: b.Digest})
+}

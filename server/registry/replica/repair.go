@@ -1,0 +1,102 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/registry/blobs"
+)
+
+const (
+	// keepUnused is how long an unused blob stays if there is room. By default the scheduled backups reach back as far.
+	keepUnused = 48 * time.Hour
+	// Without a change of the manifests, a round begins after idlePause. It begins after retryPause while images are missing.
+	idlePause, retryPause = time.Minute, 5 * time.Second
+	// leastPause lets a burst of pushes share a round.
+	leastPause = time.Second
+)
+
+// ErrFetching is the cause of a Missing that the server has not tried yet.
+var ErrFetching = errors.New("it is fetching them from the other servers")
+
+// Missing is an image of which this server lacks a blob.
+type Missing struct {
+	Image images.Reference
+	Cause error
+}
+
+// Missing returns the result of the last round. The caller must not change it.
+func (r *Replica) Missing() []Missing { return *r.missing.Load() }
+
+// Run fetches missing blobs and removes unused blobs, until ctx ends.
+func (r *Replica) Run(ctx context.Context) {
+	for {
+		v, pause := r.Store.View(), idlePause
+		if r.repair(ctx, v); len(r.Missing()) > 0 {
+			pause = retryPause
+		}
+		if errors.Is(r.Blobs.Fits(0), blobs.ErrNoRoom) {
+			r.sweep(ctx, 0)
+		} else {
+			r.sweep(ctx, keepUnused)
+		}
+		waiting, cancel := context.WithTimeout(ctx, pause)
+		_ = r.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // the timeout begins a round too
+		if cancel(); !sleep.For(ctx, leastPause) {
+			break
+		}
+	}
+	r.end()
+	_ = r.slots.Acquire(context.Background(), maxFetches) // waits for the fetches, and cannot fail
+}
+
+func (r *Replica) repair(ctx context.Context, v fsm.View) {
+	incomplete := map[*images.Manifest]string{}
+	var pending, failed []Missing
+	for space, m := range Manifests(v) {
+		if !r.complete(space, m) {
+			incomplete[m], pending = space, append(pending, Missing{nameOf(v, m), ErrFetching})
+		}
+	}
+	if len(r.Missing()) == 0 { // known causes stay until the round ends
+		r.missing.Store(&pending)
+	}
+	for m, space := range incomplete { // the random order spreads servers that fetch at the same time
+		if err := r.obtain(ctx, space, m.Spec.Blobs, r.Blobs.Stat); err != nil {
+			failed = append(failed, Missing{nameOf(v, m), err})
+		}
+	}
+	r.missing.Store(&failed)
+}
+
+func (r *Replica) complete(space string, m *images.Manifest) bool {
+	for _, b := range m.Spec.Blobs {
+		if size, ok := r.Blobs.Stat(blobs.Key{Space: space, Digest: b.Digest}); !ok || size != b.Size {
+			return false
+		}
+	}
+	return true
+}
+
+// nameOf prefers a tag to the digest.
+func nameOf(v fsm.View, m *images.Manifest) images.Reference {
+	for o := range v.ByIndex(images.TagStore, kinds.ByManifest, kinds.ManifestID(m.Namespace, m.Spec.Repository, m.Spec.Digest)) {
+		return images.Reference{Namespace: m.Namespace, Name: m.Spec.Repository, Tag: o.Value.(*images.Tag).Spec.Tag}
+	}
+	return images.Reference{Namespace: m.Namespace, Name: m.Spec.Repository, Digest: m.Spec.Digest}
+}
+
+func (r *Replica) sweep(ctx context.Context, keep time.Duration) {
+	asOf := time.Now()
+	if r.Blobs.Used() == 0 || r.Linearize(ctx) != nil {
+		return
+	}
+	if err := r.Blobs.Sweep(Needed(r.Store.View()), asOf, keep); err != nil {
+		r.Log.Error("unused blobs of images cannot be removed", "error", err)
+	}
+}

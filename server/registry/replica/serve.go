@@ -1,0 +1,94 @@
+package replica
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/registry/blobs"
+)
+
+// Path begins the routes for other servers. The API opens them only to servers and administrators.
+const Path = "/holt/v1/blobs/"
+
+// maxList bounds the bytes of a posted list.
+const maxList = 1 << 20
+
+// ServePeer serves the routes below Path.
+func (r *Replica) ServePeer(w http.ResponseWriter, req *http.Request, _ auth.User) {
+	var k blobs.Key
+	k.Space, k.Digest, _ = strings.Cut(strings.TrimPrefix(req.URL.Path, Path), "/")
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if req.Method == http.MethodPost {
+		r.serveHold(w, req, k.Space)
+	} else if !r.serveOwn(w, req, k) {
+		http.NotFound(w, req)
+	}
+}
+
+func (r *Replica) serveHold(w http.ResponseWriter, req *http.Request, space string) {
+	var list []images.Blob
+	if json.NewDecoder(io.LimitReader(req.Body, maxList)).Decode(&list) != nil || len(validation.IsDNS1123Label(space)) > 0 ||
+		slices.ContainsFunc(list, func(b images.Blob) bool { return !images.IsDigest(b.Digest) }) {
+		http.Error(w, "this route takes the UID of a namespace, and a list of digests and sizes", http.StatusBadRequest)
+		return
+	}
+	switch err := r.obtain(req.Context(), space, list, r.Blobs.Hold); {
+	case errors.Is(err, blobs.ErrNoRoom):
+		http.Error(w, err.Error(), http.StatusInsufficientStorage)
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	default:
+		w.WriteHeader(http.StatusNoContent)
+	}
+}
+
+// serveOwn reports false if it has written nothing, because this server cannot open the blob.
+func (r *Replica) serveOwn(w http.ResponseWriter, req *http.Request, k blobs.Key) bool {
+	content, err := r.Blobs.Read(k)
+	if err != nil {
+		return false
+	}
+	defer content.Close()
+	if http.ServeContent(w, req, "", time.Time{}, content); content.Err != nil {
+		r.Log.Error("a blob of an image cannot be read", "error", content.Err)
+		panic(http.ErrAbortHandler)
+	}
+	return true
+}
+
+// Serve answers a GET or HEAD of a blob. If this server lacks the blob, it relays the answer of another server.
+// It writes nothing if it returns an error.
+func (r *Replica) Serve(w http.ResponseWriter, req *http.Request, k blobs.Key) error {
+	if r.serveOwn(w, req, k) {
+		return nil
+	}
+	h, err := r.locate(req.Context(), k)
+	if err != nil {
+		return err
+	}
+	resp, err := r.request(req.Context(), req.Method, h.Server, k, req.Header.Get("Range"), nil)
+	if err != nil {
+		return fmt.Errorf("server %s: %w", h.Name, err)
+	}
+	defer resp.Body.Close()
+	for _, name := range []string{"Content-Length", "Content-Range", "Accept-Ranges"} {
+		if value := resp.Header.Get(name); value != "" {
+			w.Header().Set(name, value)
+		}
+	}
+	w.WriteHeader(resp.StatusCode)
+	if _, err := io.Copy(w, resp.Body); err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	return nil
+}

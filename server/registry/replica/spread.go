@@ -1,0 +1,77 @@
+package replica
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/server/registry/blobs"
+)
+
+// Spread returns once a majority of the voters holds the blobs. The other servers go on fetching.
+// The error wraps blobs.ErrNoRoom if one of the servers lacks room.
+func (r *Replica) Spread(ctx context.Context, space string, list ...images.Blob) error {
+	voters := slices.DeleteFunc(r.Servers(), func(s Server) bool { return !s.Voter })
+	results := make(chan error, len(voters))
+	for _, s := range voters {
+		go func() {
+			err := r.holdOn(ctx, s, space, list)
+			if err != nil {
+				err = fmt.Errorf("server %s: %w", s.Name, err)
+			}
+			results <- err
+		}()
+	}
+	majority := len(voters)/2 + 1
+	failure := fmt.Errorf("%d of the %d servers must store an image", majority, len(voters))
+	for held, possible := 0, len(voters); possible >= majority; {
+		if err := <-results; err != nil {
+			possible, failure = possible-1, fmt.Errorf("%w; %w", failure, err)
+		} else if held++; held == majority {
+			return nil
+		}
+	}
+	return failure
+}
+
+func (r *Replica) holdOn(ctx context.Context, s Server, space string, list []images.Blob) error {
+	if s.Name == r.Name {
+		return r.obtain(ctx, space, list, r.Blobs.Hold)
+	}
+	body, _ := json.Marshal(list) // strings and numbers cannot fail
+	resp, err := r.request(ctx, http.MethodPost, s, blobs.Key{Space: space}, "", body)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the status decides
+	switch reason := strings.TrimSpace(string(text)); resp.StatusCode {
+	case http.StatusNoContent:
+		return nil
+	case http.StatusInsufficientStorage:
+		return fmt.Errorf("%w%s", blobs.ErrNoRoom, strings.TrimPrefix(reason, blobs.ErrNoRoom.Error()))
+	default:
+		return errors.New(resp.Status + ": " + reason)
+	}
+}
+
+// CheckRemoval fails if only the named server has a blob of some image. A server that does not answer may be removed.
+func (r *Replica) CheckRemoval(ctx context.Context, name string) error {
+	servers := r.Servers()
+	i := slices.IndexFunc(servers, func(s Server) bool { return s.Name == name && s.Alive })
+	for k := range Needed(r.Store.View()) {
+		if _, here := r.Blobs.Stat(k); i < 0 || here && name != r.Name {
+			continue
+		}
+		if _, err := r.locate(ctx, k, name); err != nil && r.ask(ctx, servers[i], k) != nil {
+			return fmt.Errorf("only %s has some of the pushed images", name)
+		}
+	}
+	return ctx.Err()
+}
