@@ -60,7 +60,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 		return err
 	}
 	cluster.start(t)
-	images, err := openImages(t, cfg)
+	images, err := openImages(t, cfg, self)
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ const reclaimInterval = time.Minute
 var (
 	podsGVR           = corev1.SchemeGroupVersion.WithResource("pods")
 	nodesGVR          = corev1.SchemeGroupVersion.WithResource("nodes")
+	namespacesGVR     = corev1.SchemeGroupVersion.WithResource("namespaces")
 	servicesGVR       = corev1.SchemeGroupVersion.WithResource("services")
 	slicesGVR         = discoveryv1.SchemeGroupVersion.WithResource("endpointslices")
 	volumesGVR        = corev1.SchemeGroupVersion.WithResource("persistentvolumes")
@@ -129,6 +130,13 @@ func (c *cluster) readNode(ctx context.Context) (*corev1.Node, error) {
 func (c *cluster) readPod(ctx context.Context, namespace, name string) (*corev1.Pod, error) {
 	pod := &corev1.Pod{}
 	return pod, c.api.Get(ctx, podsGVR, namespace, name, pod)
+}
+
+// namespaceUID reads a namespace's UID from a server.
+func (c *cluster) namespaceUID(ctx context.Context, name string) (types.UID, error) {
+	namespace := &corev1.Namespace{}
+	err := c.api.Get(ctx, namespacesGVR, "", name, namespace)
+	return namespace.UID, err
 }
 
 // Pods returns the pods that are bound to this node.

@@ -3,17 +3,28 @@ package agent
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"net/http"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/image/control"
+	"github.com/holt-project/holt/internal/client"
 )
 
+// pullPatience is the least time that a pull waits for a silent server.
+const pullPatience = 3 * time.Second
+
 // openImages opens the image store, and imports the archives of the import folder.
-func openImages(t *tasks, cfg *Config) (*image.Store, error) {
+func openImages(t *tasks, cfg *Config, self member) (*image.Store, error) {
+	// Pulls have their own connections, so that watches and leases never queue behind a layer.
+	pulls := client.Follow(self.identity.ClientTLS, func(c *tls.Config) *http.Transport { return client.NewTransport(c, pullPatience) })
+	t.afterStop(pulls.CloseIdleConnections)
 	images, err := image.Open(cfg.data("images"), image.Options{Registries: cfg.Registries,
+		Servers:     image.Servers{URLs: self.api.Servers, Transport: pulls},
 		HighPercent: cfg.ImageGCHigh, LowPercent: cfg.ImageGCLow, MinAge: cfg.ImageMinAge}, cfg.Log)
 	if err != nil {
 		return nil, err

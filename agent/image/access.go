@@ -20,6 +20,8 @@ type Auth struct {
 	// Secret names the Secret that holds them, unlike any other that ever was. Without one they are the node's, or none,
 	// and what they fetch is for everybody on the node.
 	Secret string
+	// Namespace is that of the pod which wants a pushed image.
+	Namespace Namespace `json:"-"`
 }
 
 // mostAccess bounds what is remembered of one image. Who is forgotten has to ask the registry again.
@@ -63,15 +65,16 @@ func withAccess(known []access, newest ...access) []access {
 }
 
 // LookupFor finds an image as Lookup does, if these credentials may have it without asking the registry: because it was
-// imported, or came from that repository without a Secret, or with this one. Pull finds out about others.
+// imported, or came from that repository without a Secret, or with this one, or from the servers for this namespace.
+// Pull finds out about others.
 func (s *Store) LookupFor(ref string, auth Auth) (Image, bool) {
 	parsed, err := parseRef(ref)
 	if err != nil {
 		return Image{}, false
 	}
 	return s.catalog.lookup(ref, func(r *record) bool {
-		wanted := s.access(parsed, auth)
-		return r.Pinned || slices.ContainsFunc(r.Access, func(a access) bool { return a.admits(wanted) })
+		wanted, pushed := s.access(parsed, auth), auth.Namespace.access(parsed)
+		return r.Pinned || slices.ContainsFunc(r.Access, func(a access) bool { return a.admits(wanted) || a == pushed })
 	})
 }
 

@@ -22,13 +22,15 @@
 // A layer is named by its chain ID (OCI image-spec, config.md), not by its diff ID. A folder that a layer
 // mentions only as the parent of a file takes owner and mode from the layer below, so the same diff can
 // unpack differently on another base. Images that share a base share its folders.
+// A pushed image has its own record and layers for each namespace; pushed.go makes their names.
 //
 // # Invariants
 //
 //   - A folder under layers/ is complete. It is unpacked and verified under tmp/, and renamed after its lower layers.
 //   - A power cut leaves no damaged layer, because Open removes the unsynced layers of other boots.
 //   - A record is written after its layers, and deleted before them. Layers that no record names are swept.
-//   - A name belongs to the image that got it last.
+//   - A name belongs to the image that got it last, but a pushed image takes no name from an imported image.
+//   - Only pulls and lookups with the UID of a pushed image's namespace reach its record and its layers.
 //   - A record lists the repositories and credentials of its image before a lookup can find the image.
 //   - A mounted image is neither removed nor collected, whichever process mounted it.
 //   - The unpacker never writes, links or reads outside the layer's own folder.

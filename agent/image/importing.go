@@ -16,7 +16,7 @@ func (i Importing) Pull(ctx context.Context, ref string, auth Auth) (Image, erro
 	if i.Folder != "" {
 		_ = i.ImportFolder(ctx, i.Folder) // a damaged archive may hold another image, so the caller gets the registry's error
 		// Only an imported image ends the pull. A registry may have moved the tag, or may refuse these credentials.
-		if img, ok := i.Lookup(ref); ok && img.Pinned {
+		if img, ok := i.imported(ref); ok {
 			return img, nil
 		}
 	}

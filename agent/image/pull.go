@@ -16,6 +16,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/contract/images"
 )
 
 // reportInterval is how often the log tells how far a pull is.
@@ -23,7 +25,7 @@ const reportInterval = 10 * time.Second
 
 // Pull fetches an image by tag or digest and unpacks what is missing of it. Calls for one reference with the same
 // credentials share the work. Errors: ErrInvalidName, ErrNotFound, ErrUnauthorized, ErrPlatform, ErrTooLarge,
-// ErrUnsafe, ErrCorrupt, ErrClosed, the context's, and others for what may pass, such as a network that is down.
+// ErrUnsafe, ErrCorrupt, ErrNoServer, ErrClosed, the context's, and others for what may pass, such as a network that is down.
 func (s *Store) Pull(ctx context.Context, ref string, auth Auth) (Image, error) {
 	full, err := Normalize(ref)
 	if err != nil {
@@ -47,7 +49,7 @@ func (s *Store) Pull(ctx context.Context, ref string, auth Auth) (Image, error) 
 	return s.pulls.wait(ctx, key, shared)
 }
 
-// pull tries one endpoint after the other. The last is the registry itself, whose answer counts most.
+// pull tries one endpoint after the other. The last is the registry itself, or the cluster's servers, whose answer counts most.
 func (s *Store) pull(ctx context.Context, full string, auth Auth, p *progress) (Image, error) {
 	ref, err := parseRef(full)
 	if err != nil {
@@ -68,19 +70,29 @@ func (s *Store) pull(ctx context.Context, full string, auth Auth, p *progress) (
 	}
 	defer s.report(full, p)()
 	var failed string
+	var last error
+	_, pushed := images.Parse(full)
 	for i, e := range endpoints {
 		img, err := s.pullFrom(ctx, ref, e, registries, p)
 		if err == nil {
 			return img, nil
 		}
 		err = typed(err)
-		if i == len(endpoints)-1 || ctx.Err() != nil || !elsewhere(err) {
+		if i == len(endpoints)-1 && !pushed || ctx.Err() != nil || !elsewhere(err) {
 			return Image{}, fmt.Errorf("%w%s", brief{err}, failed)
 		}
 		s.log.Warn("an endpoint does not give the image; trying the next", "image", full, "endpoint", e.url.Host, "error", err)
+		last = err
 		failed += fmt.Sprintf("; before that %s: %s", e.url.Host, oneLine(err))
 	}
-	return Image{}, ErrNotFound // there is always an endpoint
+	img, err := s.pullPushed(ctx, ref, auth.Namespace, p)
+	if err != nil && errors.Is(last, ErrUnauthorized) { // the pod's next pull secret may do
+		err = fmt.Errorf("%w; %w", ErrUnauthorized, err)
+	}
+	if err != nil {
+		return Image{}, fmt.Errorf("%w%s", brief{err}, failed)
+	}
+	return img, nil
 }
 
 // elsewhere tells whether another endpoint may do better: not if the node is at fault, or the image itself.
@@ -110,17 +122,23 @@ func (s *Store) pullFrom(ctx context.Context, ref name.Reference, e endpoint, r 
 		transport.Backoff{Duration: s.opts.RetryDelay, Factor: 2, Jitter: 0.2, Steps: attempts}),
 		transport.WithRetryPredicate(passing), transport.WithRetryStatusCodes(http.StatusRequestTimeout,
 			http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout))
-	repo := f.ref.Context()
-	if way, err = transport.NewWithContext(ctx, repo.Registry, authn.FromConfig(e.auth.AuthConfig), way, []string{repo.Scope(transport.PullScope)}); err != nil {
+	if err := f.login(ctx, authn.FromConfig(e.auth.AuthConfig), way); err != nil {
 		return Image{}, err
 	}
-	f.client = &http.Client{Transport: way}
 	plan, err := f.plan(ctx, ref)
 	if err != nil {
 		return Image{}, err
 	}
 	plan.access = []access{s.access(ref, e.auth)}
 	return s.install(ctx, plan)
+}
+
+// login makes the client of the pull.
+func (f *fetch) login(ctx context.Context, auth authn.Authenticator, way http.RoundTripper) error {
+	repo := f.ref.Context()
+	way, err := transport.NewWithContext(ctx, repo.Registry, auth, way, []string{repo.Scope(transport.PullScope)})
+	f.client = &http.Client{Transport: way}
+	return err
 }
 
 // name is that of the image at the endpoint.

@@ -314,11 +314,14 @@ func parseEndpoint(text string) (*url.URL, error) {
 
 // endpoints are where an image may come from, in the order in which they are tried: its mirrors, then its registry.
 // What a pod's own secrets hold is for the registry that the image names, and no mirror gets it.
+// holt.local has only the endpoints of its own entries. It counts as a host only if configs names it.
 func (r *registries) endpoints(ref name.Reference, auth Auth) ([]endpoint, error) {
 	repo := ref.Context()
 	host := repo.RegistryStr()
 	m, ok := r.Mirrors[hostKey(host)]
-	if !ok {
+	_, configured := r.Configs[hostKey(host)]
+	isHost := configured || !isOfCluster(ref)
+	if !ok && isHost {
 		m = r.Mirrors[anyRegistry]
 	}
 	var out []endpoint
@@ -338,7 +341,7 @@ func (r *registries) endpoints(ref name.Reference, auth Auth) ([]endpoint, error
 		itself = itself || !e.mirror && e.repository == repo.RepositoryStr()
 		out = append(out, e)
 	}
-	if itself {
+	if itself || !isHost {
 		return out, nil
 	}
 	last := endpoint{url: &url.URL{Scheme: "https", Host: host, Path: "/v2"}, repository: repo.RepositoryStr()}

@@ -17,7 +17,7 @@ import (
 
 // Image is one image of the store. It is a value; callers must not change what its slices and maps hold.
 type Image struct {
-	// ID is the digest of the image's configuration, "sha256:...".
+	// ID is the digest of the image's configuration, "sha256:...". For a pushed image it also depends on the namespace.
 	ID string
 	// Digest is that of the manifest of this platform; empty for docker-save archives, which have none.
 	Digest string
@@ -27,7 +27,7 @@ type Image struct {
 	Size int64
 	// Config is what the image says about how to run it. It is the image author's: do not trust it.
 	Config ociv1.ImageConfig
-	// Layers are chain IDs, the lowest layer first.
+	// Layers are chain IDs, the lowest layer first. Those of a pushed image have a suffix for the namespace.
 	Layers []string
 	// Pinned images came from an archive. Prune and Collect leave them.
 	Pinned bool
@@ -39,6 +39,8 @@ type Options struct {
 	// each pull, and need not exist. Without it registries are asked themselves, anonymously, and over TLS unless they
 	// are on this machine's loopback.
 	Registries string
+	// Servers give the pushed images.
+	Servers Servers
 	// MaxUnpacked bounds an image's bytes, both of its uncompressed layers and of the files in them.
 	// Zero means 32 GiB.
 	MaxUnpacked int64
@@ -160,6 +162,10 @@ func (s *Store) Close() error {
 // Lookup finds an image by tag, by digest or by ID, normalizing names as docker does.
 func (s *Store) Lookup(ref string) (Image, bool) {
 	return s.catalog.lookup(ref, func(*record) bool { return true })
+}
+
+func (s *Store) imported(ref string) (Image, bool) {
+	return s.catalog.lookup(ref, func(r *record) bool { return r.Pinned })
 }
 
 // List gives all images, ordered by ID.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"path"
 	"strings"
 	"sync"
 	"syscall"
@@ -51,10 +52,7 @@ func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {
 		cancel(nil)
 		return nil, err
 	}
-	resp.Body = connect(ctx, cancel, resp.Body, g.opts.StallTimeout)
-	if strings.Contains(req.URL.Path, "/manifests/") {
-		resp.Body = &shortBody{resp.Body, maxMetadata}
-	}
+	resp.Body = boundManifest(req, connect(ctx, cancel, resp.Body, g.opts.StallTimeout))
 	return resp, nil
 }
 
@@ -116,6 +114,14 @@ func refuseLocal(_, address string, _ syscall.RawConn) error {
 		return fmt.Errorf("%w: a registry must not send the node to %s", errRefused, address)
 	}
 	return nil
+}
+
+// boundManifest limits the answer to a request for a manifest. A repository may itself be named "manifests".
+func boundManifest(req *http.Request, body io.ReadCloser) io.ReadCloser {
+	if path.Base(path.Dir(req.URL.Path)) == "manifests" {
+		return &shortBody{body, maxMetadata}
+	}
+	return body
 }
 
 // shortBody bounds a response that is going to be held in memory.

@@ -85,6 +85,8 @@ type Parts struct {
 	Sized *sized.Manager
 	// RuntimeHandler is the handler that a RuntimeClass names. Errors are the API's. Nil knows no class.
 	RuntimeHandler func(ctx context.Context, class string) (string, error)
+	// NamespaceUID reads the UID of a namespace from a server. It is needed only by pods with pushed images.
+	NamespaceUID func(ctx context.Context, name string) (types.UID, error)
 	// Node has the labels, taints and extended resources that new pods must fit. Nil checks none of these.
 	Node NodeSource
 	// Admit can reject a new pod that fits, by returning a reason. It must not block. Nil admits all.

@@ -94,9 +94,15 @@ type node struct {
 
 func newNode(t *testing.T, change ...func(*pods.Config)) *node {
 	t.Helper()
+	return newNodeOf(t, image.Servers{}, change...)
+}
+
+// newNodeOf is newNode with servers that have pushed images.
+func newNodeOf(t *testing.T, servers image.Servers, change ...func(*pods.Config)) *node {
+	t.Helper()
 	testkit.RequireRoot(t)
 	dir := t.TempDir()
-	store, err := image.Open(filepath.Join(dir, "images"), image.Options{RetryDelay: time.Millisecond}, slog.New(slog.DiscardHandler))
+	store, err := image.Open(filepath.Join(dir, "images"), image.Options{RetryDelay: time.Millisecond, Servers: servers}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,6 +133,7 @@ func (n *node) start() {
 	drivers, stopDrivers := n.storage.open(n.cfg.Paths, log)
 	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
 		Permits: n.permits, RetireLogs: n.retire, Devices: &n.gpus, CSI: drivers, Sized: n.images, Holders: append(n.gpus.list(), holders(drivers)...),
+		NamespaceUID:   n.api.namespaceUID,
 		RuntimeHandler: func(_ context.Context, class string) (string, error) { return class, nil }}, log)
 	n.api.changed(n.Manager.Sync)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -318,6 +325,8 @@ func (l *links) Sweep(keep []string) error {
 
 // api is the little of an API server that a node needs.
 type api struct {
+	noNamespaces atomic.Bool // reads of namespaces fail
+
 	mu        sync.Mutex
 	revision  int
 	pods      map[string]*corev1.Pod // by name

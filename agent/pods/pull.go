@@ -23,6 +23,7 @@ type puller struct {
 	images Images
 	timing Timing
 	auth   func(ctx context.Context, pod *corev1.Pod, ref string) credentials
+	ran    func(*corev1.Container) bool
 	event  func(about, kind, reason, message string)
 	wakeUp func()
 	group  *sync.WaitGroup // joins the pull at work
@@ -159,6 +160,7 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 		p.event(c.Name, corev1.EventTypeNormal, "Pulled", fmt.Sprintf("Successfully pulled image %q in %s (%s including waiting). Image size: %d bytes.",
 			c.Image, time.Since(done.began).Round(time.Millisecond), time.Since(state.asked).Round(time.Millisecond), done.img.Size))
 	case errors.Is(done.err, context.Canceled):
+	case p.reuse(c, state, done.err):
 	default:
 		state.until = time.Now().Add(state.backoff.pause())
 		if state.failure == "" {

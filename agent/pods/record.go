@@ -33,6 +33,8 @@ type podRecord struct {
 	UID       types.UID `json:"uid"`
 	// Origin labels the logs of a pod that is deleted while no agent runs. Records of v0.2.0 and earlier lack it.
 	Origin podlogs.Origin `json:"origin,omitzero"`
+	// NamespaceUID is set when the pod first needs a pushed image.
+	NamespaceUID types.UID `json:"namespaceUID,omitempty"`
 	// HostNetwork: the pod has no link.
 	HostNetwork bool  `json:"hostNetwork,omitempty"`
 	Stage       stage `json:"stage"`

@@ -58,7 +58,7 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 	volumes := &volumeKeeper{state: state, cfg: &m.cfg, refresh: &m.refresh, set: volume.New(shared, uid, box.files.volumes(), state.wakeUp, log)}
 	writer := &statusWriter{cluster: m.parts.Cluster, log: log, settled: state.wakeUp, kick: make(chan struct{}, 1), retry: retry}
 	images := &puller{
-		images: countedImages{m.parts.Images, m.metrics}, timing: m.cfg.Timing, auth: pullSecrets(m.parts.Sources, log),
+		images: countedImages{m.parts.Images, m.metrics}, timing: m.cfg.Timing, auth: podCredentials(&m.parts, state), ran: state.ran,
 		event: state.event, wakeUp: state.wakeUp, group: &state.group, states: map[string]*pullState{},
 	}
 	return &worker{

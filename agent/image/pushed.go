@@ -1,0 +1,86 @@
+package image
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/opencontainers/go-digest"
+
+	"github.com/holt-project/holt/internal/contract/images"
+)
+
+// Namespace is the namespace of a pod. The UID tells it from an earlier namespace of the same name.
+type Namespace struct{ Name, UID string }
+
+// access has the form of a Secret's access. So a released agent, after a rollback, does not give the image to all pods.
+func (n Namespace) access(ref name.Reference) access {
+	return access{Repository: repoName(ref), Secret: "namespace " + n.UID, Sum: n.UID}
+}
+
+// confine gives the image a record and layers that only this namespace reaches, whatever other manifests claim.
+// A chain ID gets a suffix instead of a new hash, because a manifest can claim any hash for its lowest layer.
+func (n Namespace) confine(p *plan, ref name.Reference) {
+	suffix := "-" + digest.FromString(n.UID).Encoded()[:32]
+	p.id = digest.FromString(p.id + suffix).String() // no configuration has this digest, because the text is not JSON
+	for i := range p.chain {
+		p.chain[i] += suffix
+	}
+	p.access = []access{n.access(ref)}
+}
+
+// mayPull returns nil if the servers may be asked for an image on behalf of this namespace.
+func (n Namespace) mayPull(full string) error {
+	switch pushed, ok := images.Parse(full); {
+	case !ok:
+		return fmt.Errorf("%w: it is not imported on this node; use holt image import, or holt push and the name %s/NAMESPACE/NAME",
+			ErrNotFound, images.Host)
+	case n.Name == "":
+		return fmt.Errorf("%w: a node pulls a pushed image only for its pods; start a pod with it in the namespace %s",
+			ErrUnauthorized, pushed.Namespace)
+	case n.Name != pushed.Namespace:
+		return fmt.Errorf("%w: a pushed image is only for pods of its namespace; use holt push -n %s, and the name %s",
+			ErrUnauthorized, n.Name, images.Reference{Namespace: n.Name, Name: pushed.Name, Tag: pushed.Tag})
+	case n.UID == "":
+		return fmt.Errorf("%w; see holt status", ErrNoServer)
+	}
+	return nil
+}
+
+func isOfCluster(ref name.Reference) bool { return hostKey(ref.Context().RegistryStr()) == images.Host }
+
+// pullPushed fetches an image from the cluster's servers. An imported image keeps its names, because all namespaces use them.
+func (s *Store) pullPushed(ctx context.Context, ref name.Reference, namespace Namespace, p *progress) (Image, error) {
+	if img, ok := s.imported(fullName(ref)); ok {
+		return img, nil
+	}
+	if err := namespace.mayPull(fullName(ref)); err != nil {
+		return Image{}, err
+	}
+	f := &fetch{store: s, ref: ref, progress: p}
+	if err := f.login(ctx, authn.Anonymous, newFailover(s.opts)); err != nil {
+		return Image{}, err
+	}
+	plan, err := f.plan(ctx, ref)
+	if err != nil {
+		return Image{}, withoutURL(err)
+	}
+	namespace.confine(plan, ref)
+	plan.names = slices.DeleteFunc(plan.names, func(name string) bool {
+		_, taken := s.imported(name)
+		return taken
+	})
+	img, err := s.install(ctx, plan)
+	return img, withoutURL(err)
+}
+
+// withoutURL reduces an error to the servers' answers, so that a pod's status begins with the next step.
+func withoutURL(err error) error {
+	if answers, ok := errors.AsType[unserved](err); ok {
+		return answers
+	}
+	return err
+}
