@@ -21,6 +21,13 @@ const (
 var waitingAdvice = []advice{
 	{"InvalidImageName", "correct the image's name"},
 	{"ErrImageNeverPull", "correct the image's name, import the image on the node with holt image import, or change imagePullPolicy"},
+	{"not imported on this node", "correct the image's name, send the image with holt push, or import it on the node with holt image import"},
+	{"only for pods of its namespace", "send the image to the pod's namespace with holt push, and use the name that it prints"},
+	{"not found on the servers", "send the image with holt push, or correct the image's name and tag"},
+	{"upgrade all servers", "upgrade all servers, and then send the image with holt push"},
+	{"the servers refuse this node", "wait for the agent's next attempt; if it fails too, examine the pod's node"},
+	{"no server gives the image", "let the node reach the servers; if holt status names the image as missing, send it again with holt push"},
+	{"://holt.local/v2/", "upgrade the node's agent, which is too old for images of holt push, or use holt image import"},
 	{"x509", "set ca_file for the registry in the node's registries.yaml"},
 	{"Too Many Requests", "add imagePullSecrets, or use a mirror"},
 	{"dial tcp", "correct the image's name; if the name is right, let the node reach the registry, or use a mirror or holt image import"},
