@@ -9,7 +9,7 @@ KILLS       ?= 50
 E2E = HOLT_TEST_ROOT=1 go test -count=1 -p 2 -timeout $(E2E_TIMEOUT)
 
 # The browser takes all cores, so its tests run after the others.
-e2e: build available-releases images kubectl helm operator csi devices test-packages postgresql alerts browser ## clusters of several hosts on this machine, and a short chaos run
+e2e: build available-releases images kubectl helm operator csi devices distribution test-packages postgresql alerts browser ## clusters of several hosts on this machine, and a short chaos run
 	$(E2E) $$(go list ./e2e/... | grep -v '/e2e/console$$')
 	$(E2E) ./e2e/console
 	@for release in $(RELEASED); do \
@@ -26,6 +26,9 @@ e2e-agents: build images kubectl test-packages ## AGENTS=100 real agents: pods t
 
 helm:
 	cd e2e/programs/helm && go build -ldflags '-s -w' -o $(CURDIR)/bin/helm helm.sh/helm/v4/cmd/helm
+
+distribution:
+	go -C e2e/programs/distribution build -ldflags '-s -w' -o $(CURDIR)/bin/distribution github.com/opencontainers/distribution-spec/conformance
 
 operator:
 	cd e2e/programs/operator && go build -ldflags '-s -w' -o $(CURDIR)/bin/operator .
