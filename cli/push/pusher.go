@@ -50,11 +50,11 @@ func New(c *client.Client, progress io.Writer) *Pusher {
 
 // Platforms returns the platforms of the cluster's nodes, such as linux/amd64.
 func (p *Pusher) Platforms(ctx context.Context) ([]string, error) {
-	data, err := p.get(ctx, "_holt/platforms")
+	data, err := p.get(ctx, images.PathPlatforms)
 	if err != nil {
 		return nil, err
 	}
-	var answer struct{ Platforms []string }
+	var answer images.Platforms
 	if err := json.Unmarshal(data, &answer); err != nil {
 		return nil, fmt.Errorf("read the nodes' platforms: %w", err)
 	}
@@ -66,7 +66,7 @@ func (p *Pusher) Resolve(ctx context.Context, image images.Reference) (string, e
 	if err := image.Validate(); err != nil {
 		return "", err
 	}
-	data, err := p.get(ctx, image.Repository()+"/manifests/"+cmp.Or(image.Digest, image.Tag, "latest"))
+	data, err := p.get(ctx, images.Path+image.Repository()+"/manifests/"+cmp.Or(image.Digest, image.Tag, "latest"))
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", image, err)
 	}

@@ -28,9 +28,9 @@ type server struct {
 	transport http.RoundTripper
 }
 
-// ask sends a request without a body to a path below /v2/.
+// ask sends a request without a body.
 func (s server) ask(ctx context.Context, method, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "https://"+images.Host+images.Path+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+images.Host+path, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -67,7 +67,7 @@ func (u *upload) attempt(ctx context.Context, s server) error {
 func (u *upload) missing(ctx context.Context, s server) (missing []blob, err error) {
 	var mu sync.Mutex
 	err = inParallel(ctx, u.image.blobs(), func(ctx context.Context, b blob) error {
-		_, err := s.ask(ctx, http.MethodHead, u.to.Repository()+"/blobs/"+b.digest.String())
+		_, err := s.ask(ctx, http.MethodHead, images.Path+u.to.Repository()+"/blobs/"+b.digest.String())
 		if !errors.Is(err, ErrNotFound) {
 			return err
 		}
