@@ -21,10 +21,10 @@ func TestPushPage(t *testing.T) {
 	write("Dockerfile", "FROM oci-archive:base.tar\nCOPY version /\n")
 	write("version", "first")
 	page.typeLine("cp " + filepath.Join(programs.Images, "whoami.tar") + " base.tar")
-	page.typeSection("Push and run", "Sent 2 of 2 layers", "\nholt.local/default/shop:1@sha256:")
+	page.typeSection("Push and run", "Sent 3 of 3 layers", "\nholt.local/default/shop:1@sha256:")
 	write("version", "second")
-	page.typeSection("Push a new version", "Sent 1 of 2 layers", "image updated")
-	page.typeSection("Sources", "Sent 0 of 2 layers", "holt.local/default/shop:2@", "holt.local/kube-public/shop:3@")
+	page.typeSection("Push a new version", "Sent 1 of 3 layers", "image updated")
+	page.typeSection("Sources", "Sent 0 of 3 layers", "holt.local/default/shop:2@", "holt.local/kube-public/shop:3@")
 	page.typeSection("Other clients", "Login Succeeded")
 	page.typeLine("kubectl set image deployment/shop shop=holt.local/default/shop:4 && kubectl rollout status deployment/shop")
 }
