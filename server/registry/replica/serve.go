@@ -60,8 +60,7 @@ func (r *Replica) serveOwn(w http.ResponseWriter, req *http.Request, k blobs.Key
 	}
 	defer content.Close()
 	if http.ServeContent(w, req, "", time.Time{}, content); content.Err != nil {
-		r.Log.Error("a blob of an image cannot be read", "error", content.Err)
-		panic(http.ErrAbortHandler)
+		r.Log.Error("a blob of an image cannot be read", "error", content.Err) // the client sees that the body is short
 	}
 	return true
 }
@@ -87,8 +86,6 @@ func (r *Replica) Serve(w http.ResponseWriter, req *http.Request, k blobs.Key) e
 		}
 	}
 	w.WriteHeader(resp.StatusCode)
-	if _, err := io.Copy(w, resp.Body); err != nil {
-		panic(http.ErrAbortHandler)
-	}
+	_, _ = io.Copy(w, resp.Body) // the client sees that the body is short
 	return nil
 }
