@@ -13,16 +13,11 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// refresh admits the call by a view that has every committed write.
-func (g *Registry) refresh(ctx context.Context, c *call) error {
+// admit authorizes the call by a view that has every committed write, and finds its namespace.
+func (g *Registry) admit(ctx context.Context, c *call) error {
 	if err := g.Replica.Linearize(ctx); err != nil {
 		return err
 	}
-	return g.admit(c)
-}
-
-// admit authorizes the call by the present view, and finds its namespace.
-func (g *Registry) admit(c *call) error {
 	c.view = g.Replica.Store.View()
 	namespace := c.ref.Namespace
 	if node, isNode := c.user.NodeName(); isNode {
@@ -30,7 +25,7 @@ func (g *Registry) admit(c *call) error {
 			return refuse(http.StatusForbidden, "DENIED", "node %s may only pull the images of its pods, and none of its pods in namespace %s names %s",
 				node, namespace, c.ref)
 		}
-	} else if !rights.Of(c.Context(), g.Authz, c.user)(c.verb, fsm.Key{Resource: images.TagStore, Namespace: namespace}) {
+	} else if !rights.Of(ctx, g.Authz, c.user)(c.verb, fsm.Key{Resource: images.TagStore, Namespace: namespace}) {
 		return refuse(http.StatusForbidden, "DENIED", "user %q cannot %s %s in namespace %s: ask for the role edit there",
 			c.user.Name, c.verb, images.TagStore, namespace)
 	}

@@ -13,7 +13,7 @@ import (
 
 // deleteManifest deletes one tag, or a manifest with all its tags.
 func (g *Registry) deleteManifest(c *call) error {
-	m, err := g.findManifest(c)
+	m, err := c.manifest()
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,6 @@ func (g *Registry) deleteManifest(c *call) error {
 			return err
 		}
 	}
-	_ = g.Replica.Linearize(c.Context()) // only for the client's next read by digest, which does not wait for the leader
 	c.w.WriteHeader(http.StatusAccepted)
 	return nil
 }

@@ -25,7 +25,7 @@ type document struct {
 	MediaType         types.MediaType
 	ArtifactType      string
 	Config, Subject   *descriptor
-	Layers, Manifests [maxParts + 1]*descriptor
+	Layers, Manifests [maxParts + 1]slot
 	Annotations       json.RawMessage
 }
 
@@ -33,6 +33,14 @@ type descriptor struct {
 	images.Blob
 	MediaType types.MediaType
 	URLs      [1]string
+}
+
+// slot is empty only beyond the end of its list. A null becomes an invalid descriptor.
+type slot struct{ *descriptor }
+
+func (s *slot) UnmarshalJSON(data []byte) error {
+	s.descriptor = new(descriptor)
+	return json.Unmarshal(data, s.descriptor)
 }
 
 func (g *Registry) parse(r io.Reader) (*document, error) {
@@ -50,16 +58,16 @@ func (g *Registry) parse(r io.Reader) (*document, error) {
 func (d *document) spec(self images.Blob, contentType string) (images.ManifestSpec, error) {
 	kind := cmp.Or(d.MediaType, types.MediaType(contentType))
 	s := images.ManifestSpec{Digest: self.Digest, MediaType: string(kind), Blobs: []images.Blob{self}}
-	content, members := present(append(d.Layers[:], d.Config)...), present(d.Manifests[:]...)
+	content, members := present(append(d.Layers[:], slot{d.Config})...), present(d.Manifests[:]...)
 	switch {
 	case d.SchemaVersion != 2 || !kind.IsImage() && !kind.IsIndex():
 		return s, fmt.Errorf("it has schema %d and the media type %.100q: push an image or index of OCI, or of Docker's schema 2", d.SchemaVersion, kind)
-	case d.Layers[maxParts] != nil || d.Manifests[maxParts] != nil:
+	case d.Layers[maxParts].descriptor != nil || d.Manifests[maxParts].descriptor != nil:
 		return s, fmt.Errorf("it has more than %d layers or manifests", maxParts)
 	case kind.IsImage() && (d.Config == nil || len(members) > 0), kind.IsIndex() && len(content) > 0:
 		return s, errors.New("an image has a config and layers, and an index has only manifests")
 	}
-	for _, p := range slices.Concat(content, members, present(d.Subject)) {
+	for _, p := range slices.Concat(content, members, present(slot{d.Subject})) {
 		if !images.IsDigest(p.Digest) || p.Size < 0 {
 			return s, fmt.Errorf("%.80q with %d bytes is not a valid descriptor", p.Digest, p.Size)
 		}
@@ -79,6 +87,6 @@ func (d *document) spec(self images.Blob, contentType string) (images.ManifestSp
 	return s, nil
 }
 
-func present(all ...*descriptor) []*descriptor {
-	return slices.DeleteFunc(slices.Clone(all), func(p *descriptor) bool { return p == nil })
+func present(all ...slot) []slot {
+	return slices.DeleteFunc(slices.Clone(all), func(s slot) bool { return s.descriptor == nil })
 }

@@ -14,7 +14,7 @@ func (g *Registry) getBlob(c *call) error {
 }
 
 func (g *Registry) getManifest(c *call) error {
-	m, err := g.findManifest(c)
+	m, err := c.manifest()
 	if err != nil {
 		return err
 	}
@@ -27,13 +27,7 @@ func (g *Registry) getManifest(c *call) error {
 	return g.send(c, m.Spec.Digest, m.Spec.MediaType, "MANIFEST_UNKNOWN")
 }
 
-func (g *Registry) findManifest(c *call) (*images.Manifest, error) {
-	if m := resolve(c.view, c.ref); m != nil {
-		return m, nil
-	}
-	if err := g.refresh(c.Context(), c); err != nil {
-		return nil, err
-	}
+func (c *call) manifest() (*images.Manifest, error) {
 	if m := resolve(c.view, c.ref); m != nil {
 		return m, nil
 	}

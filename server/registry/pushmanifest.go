@@ -114,7 +114,7 @@ func (g *Registry) checkBlobs(ctx context.Context, c *call, list []images.Blob) 
 // publish writes the objects of a closure, the members first, and then the tag.
 func (g *Registry) publish(ctx context.Context, c *call, all []images.ManifestSpec) error {
 	space, tag := c.space, c.ref
-	if err := g.refresh(ctx, c); err != nil {
+	if err := g.admit(ctx, c); err != nil {
 		return err
 	}
 	if c.space != space {

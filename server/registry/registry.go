@@ -71,11 +71,8 @@ func (g *Registry) serve(c *call) (err error) {
 	if c.target, err = parseTarget(c.Method, c.URL.Path); err != nil {
 		return err
 	}
-	// The content of a digest never changes. So such a read needs no quorum, unless this server's view refuses it.
-	if c.verb != "get" || c.ref.Digest == "" || g.admit(c) != nil {
-		if err := g.refresh(c.Context(), c); err != nil {
-			return err
-		}
+	if err := g.admit(c.Context(), c); err != nil {
+		return err
 	}
 	return c.serve(g, c)
 }

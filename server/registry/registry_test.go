@@ -32,7 +32,7 @@ func FuzzTarget(f *testing.F) {
 
 // An accepted manifest names only digests, which are safe as names of files.
 func FuzzManifest(f *testing.F) {
-	f.Add(`{"schemaVersion": 2, "config": {"digest": "` + someDigest + `"}, "layers": [null]}`)
+	f.Add(`{"schemaVersion": 2, "config": {"digest": "` + someDigest + `"}, "layers": []}`)
 	f.Add(`{"schemaVersion": 2, "config": {"digest": "` + someDigest + `"}, "layers": [{"digest": "../x"}]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		doc, err := new(Registry).parse(strings.NewReader(text))
@@ -58,7 +58,7 @@ func TestAbandonedUploadsExpire(t *testing.T) {
 		defer all.close()
 		abandon := func(space string) (count int) {
 			for ; count <= maxUploads; count++ {
-				u, err := all.begin(space, func() (*blobs.Writer, error) { return store.Create(func() {}) })
+				u, err := all.begin(space, func() (*blobs.Writer, error) { return store.Create(func(int64) {}) })
 				if err != nil {
 					break
 				}

@@ -43,7 +43,7 @@ func imageUploadProblems(failure, server string) []overview.OwnProblem {
 		return nil
 	}
 	return []overview.OwnProblem{{Severity: overview.Warning, Reason: "the pushed images in S3 are not up to date: " + failure,
-		Command: "journalctl -u holt-server   # on " + server}}
+		Command: "journalctl -u holt@server   # on " + server}}
 }
 
 func byImage(a, b replica.Missing) int { return strings.Compare(a.Image.String(), b.Image.String()) }

@@ -24,8 +24,8 @@ const (
 	attempts = 4
 	// firstPause is the least pause before the second attempt. Later pauses double.
 	firstPause = 100 * time.Millisecond
-	// maxObject is S3's limit on one upload, in bytes.
-	maxObject = 5 << 30
+	// MaxObject is S3's limit on one upload, in bytes.
+	MaxObject = 5 << 30
 )
 
 type request struct {
@@ -43,8 +43,8 @@ type payload struct {
 
 func newPayload(content io.ReaderAt) (payload, error) {
 	signed, checksum := sha256.New(), md5.New() // buckets with Object Lock require the checksum
-	size, err := io.Copy(io.MultiWriter(signed, checksum), io.NewSectionReader(content, 0, maxObject+1))
-	if size > maxObject {
+	size, err := io.Copy(io.MultiWriter(signed, checksum), io.NewSectionReader(content, 0, MaxObject+1))
+	if size > MaxObject {
 		err = errors.New("the file is larger than the 5 GiB of one upload: copy it with your store's own tool")
 	}
 	return payload{content, size, signed.Sum(nil), checksum.Sum(nil)}, err

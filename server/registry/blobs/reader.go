@@ -14,11 +14,8 @@ import (
 // checkEvery is how long a check of a blob's content holds, so that a rollout on many nodes hashes the blob only once.
 const checkEvery = time.Minute
 
-// Reader reads a blob. It checks the content if it reads all of it in order.
+// Reader reads a blob. It checks the content if it reads from the start.
 type Reader struct {
-	// Err is the last error of Read, for callers of http.ServeContent, which drops it.
-	Err error
-
 	store *Store
 	key   Key
 	entry *entry
@@ -26,6 +23,7 @@ type Reader struct {
 	// check is nil if no check is due. It has got the first checkedTo bytes.
 	check             digest.Verifier
 	offset, checkedTo int64
+	failure           error
 }
 
 // Read opens a blob, or fails with fs.ErrNotExist.
@@ -52,7 +50,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 		}
 	}
 	if r.offset += int64(n); err != nil && err != io.EOF {
-		r.Err = err
+		r.failure = err
 	}
 	return n, err
 }
@@ -81,5 +79,10 @@ func (r *Reader) Seek(offset int64, whence int) (_ int64, err error) {
 	return r.offset, err
 }
 
-// Close implements io.Closer.
-func (r *Reader) Close() error { return r.file.Close() }
+// Close returns the last error of Read. It finishes a check that has begun, because a client stops reading at the first damaged byte.
+func (r *Reader) Close() error {
+	if r.check != nil && r.failure == nil && r.checkedTo > 0 && r.offset == r.checkedTo {
+		_, _ = io.Copy(io.Discard, r) // Read notes the failure
+	}
+	return errors.Join(r.failure, r.file.Close())
+}

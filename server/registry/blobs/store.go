@@ -101,39 +101,6 @@ func (s *Store) find(k Key, found func(*entry)) (size int64, ok bool) {
 	return e.size, true
 }
 
-// Sweep removes the blobs that were neither needed nor held for the time keep. needed must know every manifest that was
-// committed before asOf.
-func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, keep time.Duration) (err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for k, e := range s.entries {
-		if needed[k] {
-			e.needed = asOf
-		} else if asOf.Sub(e.held) >= max(keep, Lease) && asOf.Sub(e.needed) >= keep {
-			err = errors.Join(err, s.remove(k))
-		}
-	}
-	return err
-}
-
-// remove needs mu.
-func (s *Store) remove(k Key) error {
-	if err := os.Remove(s.path(k)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	s.forget(k)
-	_ = os.Remove(filepath.Dir(s.path(k))) // fails unless the folder is empty
-	return nil
-}
-
-// forget needs mu.
-func (s *Store) forget(k Key) {
-	if e := s.entries[k]; e != nil {
-		s.used -= e.size + fileCost
-		delete(s.entries, k)
-	}
-}
-
 // Fits fails with ErrNoRoom unless there is room for more bytes.
 func (s *Store) Fits(more int64) error {
 	s.mu.Lock()

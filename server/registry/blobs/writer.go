@@ -28,7 +28,7 @@ var ErrDigest = errors.New("the content does not match its digest")
 // Writer is an unfinished blob. After an error, only Close may be called.
 type Writer struct {
 	store   *Store
-	reclaim func()
+	reclaim func(bytes int64)
 	file    *os.File
 	sum     digest.Digester
 	// taken counts against the quota. A sync has begun for the first syncedTo bytes, and reports to synced.
@@ -37,7 +37,7 @@ type Writer struct {
 }
 
 // Create begins a blob. The Writer calls reclaim before it fails with ErrNoRoom, and then tries once more.
-func (s *Store) Create(reclaim func()) (*Writer, error) {
+func (s *Store) Create(reclaim func(bytes int64)) (*Writer, error) {
 	w := &Writer{store: s, reclaim: reclaim, sum: digest.SHA256.Digester(), synced: make(chan error, 1)}
 	w.synced <- nil
 	dir := filepath.Join(s.cfg.Dir, uploads)
@@ -66,7 +66,7 @@ func (w *Writer) reclaiming(try func(int64) error, bytes int64) error {
 	if err := try(bytes); !errors.Is(err, ErrNoRoom) {
 		return err
 	}
-	w.reclaim()
+	w.reclaim(bytes)
 	return try(bytes)
 }
 
@@ -133,31 +133,35 @@ func (w *Writer) Commit(k Key) (err error) {
 	if got.String() != k.Digest {
 		return fmt.Errorf("%w: its %d bytes have %s, not %s", ErrDigest, w.size, got, k.Digest)
 	}
+	s, dir := w.store, filepath.Dir(w.store.path(k))
 	if err = errors.Join(<-w.synced, w.file.Sync()); err == nil {
-		err = w.rename(k)
+		err = s.rename(w.file.Name(), k)
 	}
-	return withRoom(err)
-}
-
-// rename syncs the folders under the lock, because a Hold promises that the blob survives a power cut.
-func (w *Writer) rename(k Key) error {
-	s := w.store
+	if err == nil {
+		err = errors.Join(datadir.Sync(dir), datadir.Sync(s.cfg.Dir), datadir.Sync(filepath.Dir(s.cfg.Dir)))
+	}
+	if err != nil {
+		return withRoom(err)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	dir := filepath.Dir(s.path(k))
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	if err := os.Rename(w.file.Name(), s.path(k)); err != nil {
-		return err
-	}
-	if err := errors.Join(datadir.Sync(dir), datadir.Sync(s.cfg.Dir), datadir.Sync(filepath.Dir(s.cfg.Dir))); err != nil {
-		return err
-	}
 	s.forget(k)
 	s.entries[k] = &entry{size: w.size, held: time.Now(), checked: time.Now()}
 	w.taken = 0 // the bytes now count as the blob's
 	return nil
+}
+
+// rename replaces an earlier entry by a held copy, so that no Sweep and no Reader of the old file removes the new file.
+func (s *Store) rename(file string, k Key) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entries[k]; e != nil {
+		s.entries[k] = &entry{size: e.size, held: time.Now()}
+	}
+	if err := os.MkdirAll(filepath.Dir(s.path(k)), 0o700); err != nil {
+		return err
+	}
+	return os.Rename(file, s.path(k))
 }
 
 // Close discards the content, unless it was committed.

@@ -109,11 +109,15 @@ func (u *Uploader) readList(ctx context.Context, name string, into sets.Set[stri
 	return err
 }
 
-// upload goes on after a blob that the servers have lost.
+// upload goes on after a blob that the servers have lost, or that S3 does not take.
 func (u *Uploader) upload(ctx context.Context, v fsm.View, files map[string]int64) (lost error) {
 	for space, m := range replica.Manifests(v) {
 		for _, b := range m.Spec.Blobs {
 			if size, ok := files[images.FileName(b.Digest)]; ok && size == b.Size {
+				continue
+			}
+			if b.Size > s3.MaxObject {
+				lost = fmt.Errorf("%s in namespace %s has a layer above %d GiB: split the layer", m.Name, m.Namespace, s3.MaxObject>>30)
 				continue
 			}
 			content, err := u.replica.Open(ctx, space, b)

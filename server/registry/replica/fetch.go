@@ -25,6 +25,8 @@ const (
 // ErrUnknown says that a blob was not found.
 var ErrUnknown = errors.New("no server that answers has the blob")
 
+var errSilent = errors.New("does not answer")
+
 func (r *Replica) request(ctx context.Context, method string, s Server, k blobs.Key, byteRange string, body []byte) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, s.URL+Path+k.Space+"/"+k.Digest, bytes.NewReader(body))
 	if err != nil {
@@ -36,43 +38,49 @@ func (r *Replica) request(ctx context.Context, method string, s Server, k blobs.
 	return r.Transport.RoundTrip(req)
 }
 
-// holder is a server that has a blob.
+// holder is a server's answer about a blob. err is ErrUnknown if the server lacks the blob, or errSilent.
 type holder struct {
 	Server
 	size int64
+	err  error
 }
 
-// locate returns the first other server that has the blob, or fails with ErrUnknown.
-func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (*holder, error) {
+// locate returns the first other server that has the blob. Its error wraps ErrUnknown, and errSilent if a server has not answered.
+func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (holder, error) {
 	others := slices.DeleteFunc(r.Servers(), func(s Server) bool { return s.Name == r.Name || slices.Contains(except, s.Name) })
-	answers := make(chan *holder, len(others))
+	answers := make(chan holder, len(others))
 	for _, s := range others {
 		go func() { answers <- r.ask(ctx, s, k) }()
 	}
+	failure := fmt.Errorf("%w %s", ErrUnknown, k.Digest)
 	for range others {
-		if h := <-answers; h != nil {
+		switch h := <-answers; h.err {
+		case nil:
 			return h, nil
+		case errSilent:
+			failure = fmt.Errorf("%w; server %s %w", failure, h.Name, errSilent)
 		}
 	}
-	return nil, cmp.Or(ctx.Err(), fmt.Errorf("%w %s", ErrUnknown, k.Digest))
+	return holder{}, cmp.Or(ctx.Err(), failure)
 }
 
-func (r *Replica) ask(ctx context.Context, s Server, k blobs.Key) *holder {
+func (r *Replica) ask(ctx context.Context, s Server, k blobs.Key) holder {
 	timeout := askTimeout
 	if !s.Alive {
 		timeout = askDeadTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	resp, err := r.request(ctx, http.MethodHead, s, k, "", nil)
-	if err != nil {
-		return nil
+	if resp, err := r.request(ctx, http.MethodHead, s, k, "", nil); err == nil {
+		defer resp.Body.Close()
+		switch resp.StatusCode {
+		case http.StatusOK:
+			return holder{s, resp.ContentLength, nil}
+		case http.StatusNotFound:
+			return holder{s, 0, ErrUnknown}
+		}
 	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil
-	}
-	return &holder{s, resp.ContentLength}
+	return holder{s, 0, errSilent}
 }
 
 // Size returns the size of a blob that any server has.
@@ -81,14 +89,11 @@ func (r *Replica) Size(ctx context.Context, k blobs.Key) (int64, error) {
 		return size, nil
 	}
 	h, err := r.locate(ctx, k)
-	if err != nil {
-		return 0, err
-	}
-	return h.size, nil
+	return h.size, err
 }
 
-// obtain fetches the blobs for which has does not report the right size.
-func (r *Replica) obtain(ctx context.Context, space string, list []images.Blob, has func(blobs.Key) (int64, bool)) error {
+// obtain fetches the blobs for which has does not report the right size. It goes on after a failure.
+func (r *Replica) obtain(ctx context.Context, space string, list []images.Blob, has func(blobs.Key) (int64, bool)) (failure error) {
 	for _, b := range list {
 		k := blobs.Key{Space: space, Digest: b.Digest}
 		if size, ok := has(k); ok && size == b.Size {
@@ -96,14 +101,12 @@ func (r *Replica) obtain(ctx context.Context, space string, list []images.Blob, 
 		}
 		select {
 		case done := <-r.fetches.DoChan(space+b.Digest, func() (any, error) { return nil, r.fetch(k) }):
-			if done.Err != nil {
-				return done.Err
-			}
+			failure = cmp.Or(failure, done.Err)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
-	return nil
+	return failure
 }
 
 // fetch tries each server that has the blob.
@@ -124,7 +127,7 @@ func (r *Replica) fetch(k blobs.Key) (failure error) {
 	}
 }
 
-func (r *Replica) download(from *holder, k blobs.Key) error {
+func (r *Replica) download(from holder, k blobs.Key) error {
 	w, err := r.Create()
 	if err != nil {
 		return err

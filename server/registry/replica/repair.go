@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// keepUnused is how long an unused blob stays if there is room. By default the scheduled backups reach back as far.
-	keepUnused = 48 * time.Hour
 	// Without a change of the manifests, a round begins after idlePause. It begins after retryPause while images are missing.
 	idlePause, retryPause = time.Minute, 5 * time.Second
 	// leastPause lets a burst of pushes share a round.
@@ -40,11 +38,7 @@ func (r *Replica) Run(ctx context.Context) {
 		if r.repair(ctx, v); len(r.Missing()) > 0 {
 			pause = retryPause
 		}
-		if errors.Is(r.Blobs.Fits(0), blobs.ErrNoRoom) {
-			r.sweep(ctx, 0)
-		} else {
-			r.sweep(ctx, keepUnused)
-		}
+		r.sweep(ctx, 0)
 		waiting, cancel := context.WithTimeout(ctx, pause)
 		_ = r.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // the timeout begins a round too
 		if cancel(); !sleep.For(ctx, leastPause) {
@@ -91,12 +85,12 @@ func nameOf(v fsm.View, m *images.Manifest) images.Reference {
 	return images.Reference{Namespace: m.Namespace, Name: m.Spec.Repository, Digest: m.Spec.Digest}
 }
 
-func (r *Replica) sweep(ctx context.Context, keep time.Duration) {
+func (r *Replica) sweep(ctx context.Context, room int64) {
 	asOf := time.Now()
 	if r.Blobs.Used() == 0 || r.Linearize(ctx) != nil {
 		return
 	}
-	if err := r.Blobs.Sweep(Needed(r.Store.View()), asOf, keep); err != nil {
+	if err := r.Blobs.Sweep(Needed(r.Store.View()), asOf, room); err != nil {
 		r.Log.Error("unused blobs of images cannot be removed", "error", err)
 	}
 }

@@ -58,7 +58,7 @@ func New(cfg Config) *Replica {
 
 // Create begins a blob. If it lacks room, the unused blobs are removed early.
 func (r *Replica) Create() (*blobs.Writer, error) {
-	return r.Blobs.Create(func() { r.sweep(r.life, 0) })
+	return r.Blobs.Create(func(bytes int64) { r.sweep(r.life, bytes) })
 }
 
 // Manifests yields all manifests, each with the space of its blobs.

@@ -151,3 +151,39 @@ func TestFailedUploadsLeaveNothing(t *testing.T) {
 		s.after(0, "a")
 	})
 }
+
+func TestOnlyTheNeededRoomIsMade(t *testing.T) {
+	withServer(t, func(t *testing.T, s *lone) {
+		s.upload("a", nil)
+		s.after(time.Hour, "a")
+		s.upload("b", nil)
+		s.after(time.Hour, "a", "b")
+		w, err := s.Create()
+		if err == nil {
+			err = w.Append(nil, s.files.Quota)
+			w.Close()
+		}
+		if !errors.Is(err, blobs.ErrNoRoom) {
+			t.Fatalf("a blob beyond the quota gets %v", err)
+		}
+		s.after(0, "a", "b")
+		s.upload("c", nil)
+		s.after(0, "b", "c")
+	})
+}
+
+func TestAnAbortedReadFindsDamage(t *testing.T) {
+	withServer(t, func(t *testing.T, s *lone) {
+		s.upload("a", nil)
+		s.after(time.Hour, "a")
+		damaged := os.WriteFile(filepath.Join(s.files.Dir, "uid", images.FileName(key("a").Digest)), make([]byte, blobSize), 0o600)
+		r, err := s.Blobs.Read(key("a"))
+		if err != nil || damaged != nil {
+			t.Fatal(err, damaged)
+		}
+		if _, err := r.Read(make([]byte, 10)); err != nil || !errors.Is(r.Close(), blobs.ErrDigest) {
+			t.Errorf("Close has not found the damage; Read: %v", err)
+		}
+		s.after(0)
+	})
+}

@@ -58,9 +58,9 @@ func (r *Replica) serveOwn(w http.ResponseWriter, req *http.Request, k blobs.Key
 	if err != nil {
 		return false
 	}
-	defer content.Close()
-	if http.ServeContent(w, req, "", time.Time{}, content); content.Err != nil {
-		r.Log.Error("a blob of an image cannot be read", "error", content.Err) // the client sees that the body is short
+	http.ServeContent(w, req, "", time.Time{}, content)
+	if err := content.Close(); err != nil {
+		r.Log.Error("a blob of an image cannot be read", "error", err) // the client sees that the body is short
 	}
 	return true
 }
@@ -72,6 +72,9 @@ func (r *Replica) Serve(w http.ResponseWriter, req *http.Request, k blobs.Key) e
 		return nil
 	}
 	h, err := r.locate(req.Context(), k)
+	if errors.Is(err, errSilent) && req.Method == http.MethodGet { // a pull should wait, but a push should send the blob again
+		return errors.New(err.Error())
+	}
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (r *Replica) holdOn(ctx context.Context, s Server, space string, list []ima
 	}
 }
 
-// CheckRemoval fails if only the named server has a blob of some image. A server that does not answer may be removed.
+// CheckRemoval fails if only the named server has a blob of some image. A server that gossip has given up may be removed.
 func (r *Replica) CheckRemoval(ctx context.Context, name string) error {
 	servers := r.Servers()
 	i := slices.IndexFunc(servers, func(s Server) bool { return s.Name == name && s.Alive })
@@ -69,7 +69,7 @@ func (r *Replica) CheckRemoval(ctx context.Context, name string) error {
 		if _, here := r.Blobs.Stat(k); i < 0 || here && name != r.Name {
 			continue
 		}
-		if _, err := r.locate(ctx, k, name); err != nil && r.ask(ctx, servers[i], k) != nil {
+		if _, err := r.locate(ctx, k, name); err != nil && r.ask(ctx, servers[i], k).err != ErrUnknown {
 			return fmt.Errorf("only %s has some of the pushed images", name)
 		}
 	}

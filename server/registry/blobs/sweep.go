@@ -1,0 +1,69 @@
+package blobs
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+// keepUnused is how long an unused blob stays if there is room. By default the scheduled backups reach back as far.
+const keepUnused = 48 * time.Hour
+
+type unusedBlob struct {
+	Key
+	since time.Time
+}
+
+// Sweep removes the blobs that were unused for two days. It removes further unused blobs, the oldest first, until there is room for
+// more bytes. If even all of them would not make that room, they stay. needed must know every manifest that was committed before asOf.
+func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, more int64) (err error) {
+	unused, bytes := s.unused(needed, asOf)
+	helps := more == 0 || s.Fits(more-bytes) == nil
+	slices.SortFunc(unused, func(a, b unusedBlob) int { return a.since.Compare(b.since) })
+	for _, b := range unused {
+		if asOf.Sub(b.since) < keepUnused && !(helps && errors.Is(s.Fits(more), ErrNoRoom)) {
+			break
+		}
+		s.mu.Lock()
+		if e := s.entries[b.Key]; e != nil && asOf.Sub(e.held) >= Lease {
+			err = errors.Join(err, s.remove(b.Key))
+		}
+		s.mu.Unlock()
+	}
+	return err
+}
+
+func (s *Store) unused(needed map[Key]bool, asOf time.Time) (list []unusedBlob, bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k, e := range s.entries {
+		if needed[k] {
+			e.needed = asOf
+		} else if asOf.Sub(e.held) >= Lease {
+			list = append(list, unusedBlob{k, slices.MaxFunc([]time.Time{e.held, e.needed}, time.Time.Compare)})
+			bytes += e.size + fileCost
+		}
+	}
+	return list, bytes
+}
+
+// remove needs mu.
+func (s *Store) remove(k Key) error {
+	if err := os.Remove(s.path(k)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	s.forget(k)
+	_ = os.Remove(filepath.Dir(s.path(k))) // fails unless the folder is empty
+	return nil
+}
+
+// forget needs mu.
+func (s *Store) forget(k Key) {
+	if e := s.entries[k]; e != nil {
+		s.used -= e.size + fileCost
+		delete(s.entries, k)
+	}
+}
