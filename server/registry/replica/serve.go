@@ -58,10 +58,9 @@ func (r *Replica) serveOwn(w http.ResponseWriter, req *http.Request, k blobs.Key
 	if err != nil {
 		return false
 	}
-	defer content.Close()
-	if http.ServeContent(w, req, "", time.Time{}, content); content.Err != nil {
-		r.Log.Error("a blob of an image cannot be read", "error", content.Err)
-		panic(http.ErrAbortHandler)
+	http.ServeContent(w, req, "", time.Time{}, content)
+	if err := content.Close(); err != nil {
+		r.Log.Error("a blob of an image cannot be read", "error", err) // the client sees that the body is short
 	}
 	return true
 }
@@ -73,6 +72,9 @@ func (r *Replica) Serve(w http.ResponseWriter, req *http.Request, k blobs.Key) e
 		return nil
 	}
 	h, err := r.locate(req.Context(), k)
+	if errors.Is(err, errSilent) && req.Method == http.MethodGet { // a pull should wait, but a push should send the blob again
+		return errors.New(err.Error())
+	}
 	if err != nil {
 		return err
 	}
@@ -87,8 +89,6 @@ func (r *Replica) Serve(w http.ResponseWriter, req *http.Request, k blobs.Key) e
 		}
 	}
 	w.WriteHeader(resp.StatusCode)
-	if _, err := io.Copy(w, resp.Body); err != nil {
-		panic(http.ErrAbortHandler)
-	}
+	_, _ = io.Copy(w, resp.Body) // the client sees that the body is short
 	return nil
 }
