@@ -61,6 +61,7 @@ func (f *failover) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		failures = append(failures, fmt.Errorf("%s: %w", strings.TrimPrefix(server, "https://"), err))
 	}
+	failures = slices.CompactFunc(failures, func(a, b error) bool { return errors.Unwrap(a).Error() == errors.Unwrap(b).Error() })
 	return nil, unserved{fmt.Errorf("%w (%v)", verdict(failures), errors.Join(failures...))}
 }
 

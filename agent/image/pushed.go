@@ -42,8 +42,8 @@ func (n Namespace) mayPull(full string) error {
 		return fmt.Errorf("%w: a node pulls a pushed image only for its pods; start a pod with it in the namespace %s",
 			ErrUnauthorized, pushed.Namespace)
 	case n.Name != pushed.Namespace:
-		return fmt.Errorf("%w: a pushed image is only for pods of its namespace; use holt push -n %s, and the name %s",
-			ErrUnauthorized, n.Name, images.Reference{Namespace: n.Name, Name: pushed.Name, Tag: pushed.Tag})
+		return fmt.Errorf("%w: a pushed image is only for pods of its namespace; use holt push -n %s, and the name that it prints",
+			ErrUnauthorized, n.Name)
 	case n.UID == "":
 		return fmt.Errorf("%w; see holt status", ErrNoServer)
 	}

@@ -133,7 +133,7 @@ func TestAFailedPullOfAPushedImageNamesTheNextStep(t *testing.T) {
 		{shopApp, shop, answering(http.StatusServiceUnavailable), image.ErrNoServer, "holt status"},
 		{shopApp, shop, oldServer, image.ErrNoServer, "upgrade all servers"},
 		{shopApp, podOf("shop", ""), unasked, image.ErrNoServer, "holt status"},
-		{shopApp, blog, unasked, image.ErrUnauthorized, "holt push -n blog, and the name holt.local/blog/app:1"},
+		{shopApp, blog, unasked, image.ErrUnauthorized, "holt push -n blog"},
 		{shopApp, image.Auth{}, unasked, image.ErrUnauthorized, "start a pod with it in the namespace shop"},
 		{"holt.local/app:1", shop, unasked, image.ErrNotFound, "holt image import"},
 	} {
