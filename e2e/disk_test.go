@@ -35,7 +35,11 @@ type diskRoom struct {
 
 func newDiskRoom(t *testing.T, servers int) *diskRoom {
 	t.Helper()
-	c := ownCluster(t, harness.Size{Servers: servers})
+	return onDisks(t, ownCluster(t, harness.Size{Servers: servers}))
+}
+
+func onDisks(t *testing.T, c *harness.Cluster) *diskRoom {
+	t.Helper()
 	disks, err := c.MoveToDisks(within(t, bound), diskSize, c.Servers()...)
 	testkit.Must(t, err)
 	room := &diskRoom{c, map[string]*harness.Disk{}}

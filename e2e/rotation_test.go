@@ -88,6 +88,8 @@ func TestRotation(t *testing.T) {
 	}
 	r.execInAll(pods)
 	checkSameLives(t, c, rotationNamespace, "", harness.Lives(pods))
+	runImage(t, c, "default", "pushed", mustPush(t, c, whoamiArchive(), "default", "app:1").String())
+	awaitOnePod(t, c, "default", "pushed")
 
 	r.leaveOut("agent-3")
 	pods, err = c.AwaitPods(within(t, bound), rotationNamespace, "", 3, nil)

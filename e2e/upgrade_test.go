@@ -30,7 +30,7 @@ const (
 // TestUpgrade replaces release v0.1.0 by this build, server by server and agent by agent, while clients write.
 func TestUpgrade(t *testing.T) {
 	sideBySide(t, long)
-	u := startReleased(t)
+	u := startReleased(t, "v0.1.0", usual)
 	c := u.cluster
 	testkit.Must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade.yaml")
@@ -93,13 +93,13 @@ type upgrade struct {
 	acked []string // guarded by mu
 }
 
-// startReleased starts a cluster of release v0.1.0.
-func startReleased(t *testing.T) *upgrade {
+// startReleased starts a cluster of a release, with three servers.
+func startReleased(t *testing.T, release string, size harness.Size) *upgrade {
 	u := &upgrade{t: t, link: filepath.Join(t.TempDir(), "holt")}
-	u.install(releasedBinary(t, "v0.1.0"))
+	u.install(releasedBinary(t, release))
 	p := programs
 	p.Holt = u.link
-	u.cluster = ownClusterOf(t, p, usual)
+	u.cluster = ownClusterOf(t, p, size)
 	awaitMembers(t, u.cluster, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 	return u
 }
@@ -233,6 +233,12 @@ func (u *upgrade) memberIDs(upgraded int) (ids string) {
 // transfer asks the server via to make leader the leader.
 func (u *upgrade) transfer(via, leader string) {
 	u.t.Helper()
+	u.makeLeader(via, leader)
+	u.awaitWrites()
+}
+
+func (u *upgrade) makeLeader(via, leader string) {
+	u.t.Helper()
 	u.await(leader+" leads", func(ctx context.Context) error {
 		var done struct{ Leader string }
 		err := u.cluster.At(via).Do(ctx, client.Request{Method: http.MethodPost, Path: "/holt/v1/members/transfer",
@@ -242,7 +248,6 @@ func (u *upgrade) transfer(via, leader string) {
 		}
 		return err
 	})
-	u.awaitWrites()
 }
 
 // checkForwarding sends each kind of administrative request through a follower to the leader.
