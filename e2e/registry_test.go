@@ -24,7 +24,8 @@ import (
 // TestRegistry pushes to three servers with small disks, and pulls on one node. Each part leaves the cluster whole.
 func TestRegistry(t *testing.T) {
 	sideBySide(t, medium)
-	room := onDisks(t, ownCluster(t, harness.Size{Servers: 3, Agents: 1, ServerFlags: map[string]string{"image-reserve": "64Mi"}}))
+	room := onDisks(t, ownCluster(t, harness.Size{Servers: 3, Agents: 1,
+		AgentFlags: roomyAgents, ServerFlags: map[string]string{"image-reserve": "64Mi"}}))
 	t.Run("conformance", func(t *testing.T) { registryConformance(t, room.Cluster) })
 	t.Run("namespaces", func(t *testing.T) { imagesOfNamespaces(t, room.Cluster) })
 	_ = t.Run("killed in a push", func(t *testing.T) { killedInPush(t, room) }) &&

@@ -41,13 +41,14 @@ func awaitTransfer(t *testing.T, c *harness.Cluster, host, pattern string) {
 func killedInPush(t *testing.T, room *diskRoom) {
 	const victim = "server-1" // the first in the kubeconfig
 	c := room.Cluster
+	mustPush(t, c, randomArchive(t, 1), "default", "first:1") // a cluster's first image needs all servers
 	slowDown(t, room, victim)
 	var out strings.Builder
 	push := exec.CommandContext(within(t, 2*bound), programs.Holt, "push", randomArchive(t, slowLayer), "large:1", "--kubeconfig", c.Local.Kubeconfig())
 	push.Stdout, push.Stderr = &out, &out
 	testkit.Must(t, push.Start())
 	awaitTransfer(t, c, anotherServer(c, victim), "images/uploads/*")
-	if tags := kubectl(t, c, "get", "imagetags", "-o", "name"); tags != "" {
+	if tags := kubectl(t, c, "get", "imagetag", "large:1", "--ignore-not-found"); tags != "" {
 		t.Errorf("before a majority has the layer, there is %s", tags)
 	}
 	testkit.Must(t, c.Local.Kill(within(t, bound), victim))
