@@ -23,7 +23,7 @@ import (
 
 // TestRegistry pushes to three servers with small disks, and pulls on one node. Each part leaves the cluster whole.
 func TestRegistry(t *testing.T) {
-	sideBySide(t, medium)
+	sideBySide(t, long)
 	room := onDisks(t, ownCluster(t, harness.Size{Servers: 3, Agents: 1,
 		AgentFlags: roomyAgents, ServerFlags: map[string]string{"image-reserve": "64Mi"}}))
 	t.Run("conformance", func(t *testing.T) { registryConformance(t, room.Cluster) })
