@@ -1,0 +1,95 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/util/csaupgrade"
+
+	"github.com/holt-project/holt/internal/client"
+)
+
+// Applier writes objects as one field manager.
+type Applier struct {
+	// Adopt names field managers whose updates count as earlier applies. So an apply removes their fields, unless it sets them.
+	Adopt []string
+
+	api       *client.Client
+	manager   string
+	resources map[schema.GroupVersionKind]resource
+	defined   map[schema.GroupKind]bool
+}
+
+// New returns an Applier that writes under the name of the field manager.
+func New(api *client.Client, manager string) *Applier {
+	return &Applier{api: api, manager: manager, resources: map[schema.GroupVersionKind]resource{}, defined: map[schema.GroupKind]bool{}}
+}
+
+// All applies the objects in the order of Sorted, and prints a line for each. It stops at the first refusal.
+// The namespace is for objects that name no namespace.
+func (a *Applier) All(ctx context.Context, objects []*unstructured.Unstructured, namespace string, out io.Writer) error {
+	if err := a.SetNamespaces(ctx, objects, namespace); err != nil {
+		return err
+	}
+	for _, u := range Sorted(objects) {
+		if err := a.Apply(ctx, u); err != nil {
+			return err
+		}
+		fmt.Fprintln(out, Name(u), "applied")
+	}
+	return nil
+}
+
+// Apply creates or changes one object, which has passed SetNamespaces.
+func (a *Applier) Apply(ctx context.Context, u *unstructured.Unstructured) error {
+	newKind := a.defined[u.GroupVersionKind().GroupKind()]
+	err := retry(ctx, func() (bool, error) {
+		if err := a.adopt(ctx, u); err != nil {
+			return apierrors.IsConflict(err), err
+		}
+		err := a.patch(ctx, u)
+		return newKind && errors.Is(err, ErrUnknownKind), err
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", Name(u), err)
+	}
+	if kind, _, ok := defines(u); ok {
+		a.defined[kind] = true
+	}
+	return nil
+}
+
+// DryRun returns the server's refusal of an apply, and changes nothing.
+func (a *Applier) DryRun(ctx context.Context, u *unstructured.Unstructured) error {
+	return a.patch(ctx, u, metav1.DryRunAll)
+}
+
+func (a *Applier) patch(ctx context.Context, u *unstructured.Unstructured, dryRun ...string) error {
+	query := url.Values{"fieldManager": {a.manager}, "force": {"true"}, "fieldValidation": {metav1.FieldValidationStrict}, "dryRun": dryRun}
+	return a.doAt(ctx, u, client.Request{Method: http.MethodPatch, Query: query.Encode(), ContentType: string(types.ApplyYAMLPatchType), Body: u}, nil)
+}
+
+func (a *Applier) adopt(ctx context.Context, u *unstructured.Unstructured) error {
+	if len(a.Adopt) == 0 {
+		return nil
+	}
+	live, err := a.Get(ctx, u)
+	if live == nil {
+		return err
+	}
+	patch, err := csaupgrade.UpgradeManagedFieldsPatch(live, sets.New(a.Adopt...), a.manager)
+	if patch == nil {
+		return err
+	}
+	return a.doAt(ctx, u, client.Request{Method: http.MethodPatch, ContentType: string(types.JSONPatchType), Body: patch}, nil)
+}

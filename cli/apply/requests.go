@@ -1,0 +1,98 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	retryPause = 250 * time.Millisecond
+	// retryLimit outlasts an election, and the establishing of a definition.
+	retryLimit = 30 * time.Second
+)
+
+func retry(ctx context.Context, try func() (again bool, err error)) error {
+	for began := time.Now(); ; {
+		if again, err := try(); !again || time.Since(began) > retryLimit || !sleep.For(ctx, retryPause) {
+			return err
+		}
+	}
+}
+
+// Do sends a request that is safe to repeat. It tries again while the servers are busy or have no leader.
+// It waits for unreachable servers only after a first answer, so a wrong address fails at once.
+func (a *Applier) Do(ctx context.Context, r client.Request, out any) error {
+	return retry(ctx, func() (bool, error) {
+		err := a.api.Do(ctx, r, out)
+		if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
+			return status.ErrStatus.Code == http.StatusTooManyRequests || apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err), err
+		}
+		return err != nil && len(a.resources) > 0, err
+	})
+}
+
+// doAt sends the request to the object's path.
+func (a *Applier) doAt(ctx context.Context, u *unstructured.Unstructured, request client.Request, out any) error {
+	r, err := a.resource(ctx, u.GroupVersionKind())
+	if err != nil {
+		return err
+	}
+	request.Path = client.Path(r.GroupVersionResource, u.GetNamespace(), u.GetName(), "")
+	return a.Do(ctx, request, out)
+}
+
+// Get returns the stored version of an object. It returns nil without an error if the object or its kind does not exist.
+func (a *Applier) Get(ctx context.Context, u *unstructured.Unstructured) (*unstructured.Unstructured, error) {
+	live := &unstructured.Unstructured{}
+	if err := a.doAt(ctx, u, client.Request{Method: http.MethodGet}, live); err != nil {
+		return nil, unlessMissing(err)
+	}
+	return live, nil
+}
+
+// List returns the objects of a kind that match the label selector. A cluster-scoped kind ignores the namespaces.
+// An unknown kind has no objects.
+func (a *Applier) List(ctx context.Context, kind schema.GroupKind, selector string, namespaces ...string) (all []*unstructured.Unstructured, err error) {
+	r, err := a.anyVersion(ctx, kind)
+	if err != nil {
+		return nil, unlessMissing(err)
+	}
+	if !r.namespaced {
+		namespaces = []string{""}
+	}
+	query := url.Values{"labelSelector": {selector}}.Encode()
+	for _, namespace := range namespaces {
+		var list unstructured.UnstructuredList
+		if err := a.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(r.GroupVersionResource, namespace, "", ""), Query: query}, &list); err != nil {
+			return nil, err
+		}
+		for i := range list.Items {
+			all = append(all, &list.Items[i])
+		}
+	}
+	return all, nil
+}
+
+// Delete deletes a stored object, and never a newer object of the same name. A missing object is no error.
+func (a *Applier) Delete(ctx context.Context, live *unstructured.Unstructured, policy metav1.DeletionPropagation) error {
+	options := metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(live.GetUID())), PropagationPolicy: &policy}
+	return unlessMissing(a.doAt(ctx, live, client.Request{Method: http.MethodDelete, Body: options}, nil))
+}
+
+func unlessMissing(err error) error {
+	if apierrors.IsNotFound(err) || errors.Is(err, ErrUnknownKind) {
+		return nil
+	}
+	return err
+}
