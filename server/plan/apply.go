@@ -124,7 +124,11 @@ func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unst
 	method, contentType, body := http.MethodPatch, types.ApplyYAMLPatchType, []byte(nil)
 	switch {
 	case a.request.ServerSide:
-		query.Set("fieldManager", "kubectl")
+		manager := cmp.Or(a.request.FieldManager, "kubectl")
+		if before, err = a.prepare(ctx, at, query, before, manager); err != nil {
+			return nil, nil, err
+		}
+		query.Set("fieldManager", manager)
 		query.Set("force", fmt.Sprint(a.request.ForceConflicts))
 		body, err = u.MarshalJSON()
 	case before == nil:

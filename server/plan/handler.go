@@ -87,7 +87,7 @@ func readRequest(w http.ResponseWriter, r *http.Request) (Request, error) {
 			req.Objects = append(req.Objects, raw)
 		}
 	}
-	if len(req.Objects) > maxObjects {
+	if max(len(req.Objects), len(req.Replace), len(req.Adopt)) > maxObjects {
 		err = fmt.Errorf("it has more than %d objects: plan them in parts", maxObjects)
 	}
 	return req, err

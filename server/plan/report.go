@@ -9,6 +9,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/holt-project/holt/server/diff"
 )
 
@@ -22,6 +24,11 @@ type Request struct {
 	// ServerSide and ForceConflicts are the flags of kubectl apply.
 	ServerSide     bool `json:"serverSide,omitempty"`
 	ForceConflicts bool `json:"forceConflicts,omitempty"`
+	// FieldManager is that of a server-side apply; the default is kubectl. It first takes over the updates of the managers in Adopt.
+	FieldManager string   `json:"fieldManager,omitempty"`
+	Adopt        []string `json:"adopt,omitempty"`
+	// Replace names stored objects that a server-side apply deletes first.
+	Replace []types.UID `json:"replace,omitempty"`
 	// Edit comes from the console's editor.
 	Edit *Edit `json:"edit,omitempty"`
 }

@@ -1,0 +1,36 @@
+package plan
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/util/csaupgrade"
+)
+
+// prepare carries out the request's Replace and Adopt for one stored object. It returns nil if no object is left.
+func (a *applier) prepare(ctx context.Context, at url.URL, options url.Values, stored []byte, manager string) ([]byte, error) {
+	if stored == nil {
+		return nil, nil
+	}
+	var head metav1.PartialObjectMetadata
+	if err := json.Unmarshal(stored, &head); err != nil {
+		return nil, err
+	}
+	at.RawQuery = options.Encode()
+	if slices.Contains(a.request.Replace, head.UID) {
+		at.RawQuery += "&propagationPolicy=Background" // a fork has no garbage collector that would remove a finalizer
+		_, err := a.send(ctx, http.MethodDelete, at, "", nil, &Object{})
+		return nil, err
+	}
+	patch, err := csaupgrade.UpgradeManagedFieldsPatch(&head, sets.New(a.request.Adopt...), manager)
+	if patch == nil {
+		return stored, err
+	}
+	return a.send(ctx, http.MethodPatch, at, string(types.JSONPatchType), patch, &Object{})
+}
