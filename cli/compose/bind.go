@@ -1,0 +1,119 @@
+package compose
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// mountedRoot is the place of the files in their volume. Mounted as a subPath, it shows plain files instead of Kubernetes' links.
+const mountedRoot = "content"
+
+// bind translates a mounted path of the user's machine.
+func (s *service) bind(at key, v types.ServiceVolumeConfig) {
+	relative, err := filepath.Rel(s.t.in.WorkingDir, v.Source)
+	typed := at.find().node
+	inProject := err == nil && (filepath.IsLocal(relative) || strings.HasPrefix(s.t.text(cmp.Or(child(typed, "source"), typed)), "."))
+	switch base := filepath.Base(v.Source); {
+	case base == "docker.sock", base == "podman.sock":
+		at.refuse("nodes do not run Docker, so they have no %s: remove the service, and use %s for routing or holt console for management", base, extension)
+	case v.Source == "/etc/localtime", v.Source == "/etc/timezone":
+		at.note("ignored: the container keeps its image's time zone, unless you set the variable TZ")
+	case !inProject:
+		at.refuse("%s is a path of one machine, and the pod may run on any node: use a named volume, or a path that begins with ./", v.Source)
+	default:
+		s.bindProjectPath(at, v, filepath.ToSlash(relative))
+	}
+}
+
+func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative string) {
+	if _, err := os.Lstat(v.Source); errors.Is(err, fs.ErrNotExist) {
+		looksLikeFile := path.Ext(v.Target) != "" && path.Ext(relative) != ""
+		if looksLikeFile || !bool(valueOf(v.Bind).CreateHostPath) || !s.t.isWritten(v.Source) {
+			at.refuse("%s does not exist: create it, or correct the path", relative)
+		}
+		s.bindClaim(at, v, relative)
+		return
+	}
+	f := &folder{root: v.Source, covered: s.mountsBelow(v.Target), files: map[string]file{}}
+	switch err := f.read("."); {
+	case err != nil:
+		at.refuse("cannot copy %s into a ConfigMap: %v: remove the mount and COPY the files into the image, or use a named volume for data", relative, err)
+	case f.isEmpty():
+		s.bindClaim(at, v, relative)
+	default:
+		s.bindFiles(at, v, f)
+	}
+}
+
+func (t *translation) isWritten(source string) bool {
+	return slices.ContainsFunc(t.services, func(s *service) bool {
+		return slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Source == source && !v.ReadOnly })
+	})
+}
+
+func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string) {
+	for _, other := range s.t.services {
+		for _, outer := range other.Volumes {
+			if outer.Type == types.VolumeTypeBind && isBelow(filepath.ToSlash(v.Source), filepath.ToSlash(outer.Source)) {
+				at.note("%s does not see these files below %s: share a named volume with subpath if it must", other.Name, outer.Target)
+			}
+		}
+	}
+	name := label(relative)
+	at.note("%s has no files, so it becomes the claim %s: a volume of that name keeps the data in use after the folder gets files", relative, name)
+	s.t.addClaim(at, "the folder "+relative, name, nil)
+	s.mountClaim(at, name, v)
+}
+
+func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *folder) {
+	data, parts, secret := map[string][]byte{}, map[string]bool{}, false
+	var items []corev1.KeyToPath
+	for _, name := range sorted(f.files) {
+		item, content := corev1.KeyToPath{Key: dataKey(name), Path: path.Join(mountedRoot, name)}, f.files[name]
+		if name == "." {
+			item.Key = dataKey(path.Base(v.Target))
+		}
+		item.Mode, data[item.Key], parts[f.partOf(name)] = unlessZero(content.mode), content.data, true
+		items, secret = append(items, item), secret || content.private
+		s.remember(at, string(content.data))
+	}
+	source := dataVolume(s.t.addData(at, label(s.w.name+"-"+path.Base(v.Target)), data, secret), items, secret)
+	for _, part := range sorted(parts) {
+		s.mount(at, source, corev1.VolumeMount{MountPath: path.Join(v.Target, part), SubPath: path.Join(mountedRoot, part), ReadOnly: true})
+	}
+	if !v.ReadOnly {
+		at.note("%s is a read-only copy: use a named volume if the program writes there, or add :ro to accept this", v.Target)
+	}
+	if f.skipped != nil {
+		at.note("the copy lacks .git and empty folders: %s", strings.Join(f.skipped, ", "))
+	}
+}
+
+// mountsBelow returns the service's mounts inside a target, relative to it.
+func (s *service) mountsBelow(outer string) (inner []string) {
+	add := func(target string) {
+		if rest, ok := strings.CutPrefix(path.Clean(target), outer+"/"); ok {
+			inner = append(inner, rest)
+		}
+	}
+	for _, v := range s.Volumes {
+		add(v.Target)
+	}
+	for _, use := range s.fileUses() {
+		add(use.Target)
+	}
+	for _, text := range s.Tmpfs {
+		target, _, _ := strings.Cut(text, ":")
+		add(target)
+	}
+	return inner
+}

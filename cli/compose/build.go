@@ -1,0 +1,135 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// Build is an image to build before Stages.
+type Build struct {
+	Service string
+	// Name is a valid repository within the project's namespace.
+	Name string
+	// Context and Dockerfile are absolute. Inline has the Dockerfile's text instead, if Dockerfile is empty.
+	Context, Dockerfile, Inline string
+	Target                      string
+	Args, Labels                map[string]string
+	// Platforms is empty if the file names no platform.
+	Platforms []string
+	// Flags are further options, each as one argument that Docker, Podman and Buildah accept. The builder must get them.
+	Flags []string
+	// Env has the variables, as NAME=VALUE, that the secrets in Flags name. The builder's process must get them.
+	Env []string
+}
+
+func (s *service) image() {
+	s.pullPolicy()
+	builder := slices.IndexFunc(s.t.services, func(other *service) bool {
+		return other.Build != nil && strings.TrimSuffix(other.Image, ":latest") == strings.TrimSuffix(s.Image, ":latest")
+	})
+	switch {
+	case s.Build != nil:
+		s.w.builtBy = s.Name
+		s.t.out.Builds = append(s.t.out.Builds, s.build())
+	case s.Image == "":
+		s.refuse("the service has no image: add image or build")
+	case builder >= 0:
+		s.w.builtBy = s.t.services[builder].Name
+	case strings.ContainsAny(s.Image, " \t\n") || strings.Trim(s.Image, ":/@") != s.Image:
+		s.at("image").refuse("%.200q is not the name of an image: correct it, or set its variables", s.Image)
+	default:
+		s.container.Image = s.Image
+	}
+}
+
+func (s *service) pullPolicy() {
+	s.container.ImagePullPolicy = corev1.PullIfNotPresent
+	switch s.PullPolicy {
+	case "", types.PullPolicyMissing, types.PullPolicyBuild:
+	case types.PullPolicyAlways:
+		s.container.ImagePullPolicy = corev1.PullAlways
+	default:
+		s.at("pull_policy").note("ignored: a node pulls the image if it lacks it")
+	}
+}
+
+func (s *service) build() Build {
+	in, at := s.Build, s.at("build")
+	b := Build{Service: s.Name, Name: s.w.name, Context: in.Context, Inline: in.DockerfileInline, Target: in.Target,
+		Args: in.Args.ToMapping(), Labels: in.Labels, Platforms: in.Platforms, Flags: buildFlags(at, in)}
+	if s.Platform != "" {
+		b.Platforms = []string{architecture(s.Platform)}
+	}
+	if isRemote(in.Context) {
+		at.at("context").refuse("Holt builds only from folders: clone the repository, and name its folder")
+	} else if info, err := os.Stat(in.Context); err != nil || !info.IsDir() {
+		at.at("context").refuse("%s is not a folder: correct the path", s.t.relative(in.Context))
+	} else if b.Inline == "" {
+		b.Dockerfile = s.dockerfile()
+	}
+	for _, use := range in.Secrets {
+		secret, id := s.t.in.Secrets[use.Source], cmp.Or(use.Target, use.Source)
+		switch {
+		case strings.ContainsAny(id+secret.File+secret.Environment, `,"`):
+			at.at("secrets").item(use.Source).refuse("builders take no comma or quote in the name or path of a secret: rename it")
+		case secret.File != "":
+			b.Flags = append(b.Flags, "--secret=id="+id+",src="+secret.File)
+		case secret.Content != "":
+			variable := fmt.Sprint("HOLT_BUILD_SECRET_", len(b.Env))
+			b.Flags, b.Env = append(b.Flags, "--secret=id="+id+",env="+variable), append(b.Env, variable+"="+secret.Content)
+		default:
+			at.at("secrets").item(use.Source).refuse("the secret %s has no content on this machine: give it a file, or set its variable", use.Source)
+		}
+	}
+	return b
+}
+
+func (s *service) dockerfile() string {
+	names := []string{s.Build.Dockerfile}
+	if names[0] == "Dockerfile" {
+		names = append(names, "dockerfile", "Containerfile")
+	}
+	if found := existing(s.Build.Context, names...); len(found) > 0 {
+		return found[0]
+	}
+	s.at("build", "dockerfile").refuse("the folder %s has no %s: add the file, or correct the path", s.t.relative(s.Build.Context), names[0])
+	return ""
+}
+
+func buildFlags(at key, b *types.BuildConfig) (flags []string) {
+	add := func(name string, values ...string) {
+		for _, value := range values {
+			flags = append(flags, "--"+name+"="+value)
+		}
+	}
+	add("cache-from", b.CacheFrom...)
+	add("cache-to", b.CacheTo...)
+	add("add-host", b.ExtraHosts.AsList(":")...)
+	add("network", strings.Fields(b.Network)...)
+	if b.NoCache {
+		add("no-cache", "true")
+	}
+	if b.Pull {
+		add("pull", "true")
+	}
+	if b.ShmSize > 0 {
+		add("shm-size", fmt.Sprint(int64(b.ShmSize)))
+	}
+	for _, ssh := range b.SSH {
+		add("ssh", strings.TrimSuffix(ssh.ID+"="+ssh.Path, "="))
+	}
+	for name, context := range b.AdditionalContexts {
+		if strings.HasPrefix(context, types.ServicePrefix) {
+			at.at("additional_contexts", name).refuse("Holt builds each service alone: use stages of one Dockerfile")
+		}
+		add("build-context", name+"="+context)
+	}
+	slices.Sort(flags)
+	return flags
+}

@@ -1,0 +1,109 @@
+package compose
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+func (s *service) process() {
+	c := s.container
+	c.Command, c.Args = literals(s.Entrypoint), literals(s.Command)
+	c.WorkingDir, c.Stdin, c.TTY = literal(s.WorkingDir), s.StdinOpen, s.Tty
+	switch cleared := s.Entrypoint != nil && strings.Join(s.Entrypoint, "") == ""; {
+	case cleared && len(s.Command) == 0:
+		s.at("entrypoint").refuse("an empty entrypoint leaves no program to run: add a command")
+	case cleared:
+		c.Command, c.Args = c.Args, nil
+	case s.Command != nil && len(s.Command) == 0 && s.Entrypoint == nil:
+		s.at("command").note("an empty command leaves the image's CMD in force: set entrypoint to remove it")
+	}
+	s.remember(s.at("entrypoint"), s.Entrypoint...)
+	s.remember(s.at("command"), s.Command...)
+}
+
+// literal protects a text from Kubernetes, which replaces $(NAME) and $$.
+func literal(text string) string {
+	if strings.Contains(text, "$(") || strings.Contains(text, "$$") {
+		return strings.ReplaceAll(text, "$", "$$")
+	}
+	return text
+}
+
+func literals(texts []string) (out []string) {
+	for _, text := range texts {
+		out = append(out, literal(text))
+	}
+	return out
+}
+
+func (s *service) resources() {
+	limits, requests := valueOf(s.Deploy.Resources.Limits), valueOf(s.Deploy.Resources.Reservations)
+	const usualPeriod = 100_000 // microseconds
+	cpus := cmp.Or(s.CPUS, float32(limits.NanoCPUs), float32(s.CPUQuota)/float32(cmp.Or(s.CPUPeriod, usualPeriod)))
+	r := &s.container.Resources
+	r.Limits = quantities(cpus, cmp.Or(s.MemLimit, limits.MemoryBytes))
+	r.Requests = quantities(float32(requests.NanoCPUs), cmp.Or(s.MemReservation, requests.MemoryBytes))
+	for name, limit := range r.Limits {
+		request := r.Requests[name]
+		r.Requests[name] = request // without a request of 0, Kubernetes reserves the whole limit
+		if request.Cmp(limit) > 0 {
+			s.at("deploy", "resources").refuse("the reservation of %s exceeds its limit: lower it", name)
+		}
+	}
+}
+
+func quantities(cpus float32, memory types.UnitBytes) corev1.ResourceList {
+	list := corev1.ResourceList{}
+	if cpus > 0 {
+		list[corev1.ResourceCPU] = *resource.NewMilliQuantity(max(1, int64(math.Round(float64(cpus)*1000))), resource.DecimalSI)
+	}
+	if memory > 0 {
+		list[corev1.ResourceMemory] = *resource.NewQuantity(int64(memory), resource.BinarySI)
+	}
+	return list
+}
+
+// annotations keeps Docker's labels as annotations, because their values are free text.
+func (s *service) annotations() {
+	labels := types.Mapping{}
+	for _, file := range s.LabelFiles {
+		s.t.readVariables(s.at("label_file").item(filepath.Base(file)).find().position, types.EnvFile{Path: file, Required: true}, labels)
+	}
+	maps.Copy(labels, s.Labels)
+	s.w.template.Annotations = validAnnotations(s.at("labels"), labels)
+	maps.Copy(s.w.template.Annotations, validAnnotations(s.at("annotations"), s.Annotations))
+	s.w.annotations = validAnnotations(s.at("deploy", "labels"), s.Deploy.Labels)
+}
+
+func validAnnotations(at key, labels map[string]string) map[string]string {
+	valid := map[string]string{}
+	for name, value := range labels {
+		if tool, _, _ := strings.Cut(name, "."); slices.Contains([]string{"traefik", "caddy", "kompose"}, tool) {
+			at.note("the labels of %s have no effect: use %s for a site", tool, extension)
+		}
+		if len(validation.IsQualifiedName(strings.ToLower(name))) > 0 {
+			at.item(name).note("ignored: %.80q is not a valid name of an annotation", name)
+		} else {
+			valid[name] = value
+		}
+	}
+	return valid
+}
+
+// unlessZero keeps empty structures out of the manifests.
+func unlessZero[T any](value T) *T {
+	if reflect.ValueOf(value).IsZero() {
+		return nil
+	}
+	return &value
+}

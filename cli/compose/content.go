@@ -1,0 +1,119 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"path"
+	"unicode/utf8"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// fileUse is an item of a service's secrets or configs. Its target is absolute.
+type fileUse struct {
+	types.FileReferenceConfig
+	section    string
+	definition types.FileObjectConfig
+}
+
+func (s *service) fileUses() (uses []fileUse) {
+	add := func(section, dir string, use types.FileReferenceConfig, definition types.FileObjectConfig) {
+		if use.Target = path.Clean(cmp.Or(use.Target, use.Source)); !path.IsAbs(use.Target) {
+			use.Target = path.Join(dir, use.Target)
+		}
+		uses = append(uses, fileUse{use, section, definition})
+	}
+	for _, use := range s.Secrets {
+		add("secrets", "/run/secrets", types.FileReferenceConfig(use), types.FileObjectConfig(s.t.in.Secrets[use.Source]))
+	}
+	for _, use := range s.Configs {
+		add("configs", "/", types.FileReferenceConfig(use), types.FileObjectConfig(s.t.in.Configs[use.Source]))
+	}
+	return uses
+}
+
+func (s *service) mountFile(use fileUse) {
+	at, top := s.at(use.section).item(use.Source), s.t.top(use.section, use.Source)
+	name, secret := externalName(use.definition.Name), use.section == "secrets"
+	item := corev1.KeyToPath{Key: dataKey(use.Source), Path: mountedRoot, Mode: new(int32(0o444))}
+	switch {
+	case use.definition.Name == "":
+		at.refuse("%s is not defined: add it to the top-level %s", use.Source, use.section)
+	case bool(use.definition.External):
+		kind := map[string]string{"secrets": "Secret", "configs": "ConfigMap"}[use.section]
+		top.note("the namespace must have the %s %s with the key %s, and a change of it restarts no pod", kind, name, item.Key)
+	default:
+		f := s.t.content(top, use.definition)
+		s.remember(at, string(f.data))
+		secret, *item.Mode = secret || f.private, *item.Mode|f.mode&0o111
+		name = s.t.addData(top, label(use.Source), map[string][]byte{item.Key: f.data}, secret)
+	}
+	if use.Mode != nil {
+		*item.Mode = int32(*use.Mode & 0o777)
+	}
+	if cmp.Or(use.UID, "0") != "0" || cmp.Or(use.GID, "0") != "0" || s.runsAsNonRoot() && *item.Mode&0o004 == 0 {
+		*item.Mode |= 0o444 | *item.Mode&0o100>>6*0o111
+		at.note("root owns the file %s, so all users of the container may read it", use.Target)
+	}
+	s.mount(at, dataVolume(name, []corev1.KeyToPath{item}, secret), corev1.VolumeMount{MountPath: use.Target, SubPath: item.Path, ReadOnly: true})
+}
+
+// content reads a secret or a config. Text with the values of variables counts as private.
+func (t *translation) content(at key, definition types.FileObjectConfig) file {
+	if definition.File != "" {
+		f, err := readMounted(definition.File)
+		if err != nil {
+			t.unreadable(at.at("file").find().position, definition.File, err)
+		}
+		return f
+	}
+	if _, set := t.env[definition.Environment]; definition.Environment != "" && definition.Content == "" && !set {
+		at.at("environment").refuse("the variable %s is not set: set it in .env or in the shell", definition.Environment)
+	}
+	return file{data: []byte(definition.Content), private: !isTyped(at.at("content"), "", definition.Content)}
+}
+
+// addData adds a Secret or a ConfigMap, and returns its name for a pod template.
+func (t *translation) addData(at key, name string, data map[string][]byte, secret bool) string {
+	if secret {
+		return t.addSecret(at, name, data)
+	}
+	c := &corev1.ConfigMap{Immutable: new(true), Data: map[string]string{}, BinaryData: map[string][]byte{}}
+	for k, value := range data {
+		if utf8.Valid(value) && !bytes.ContainsFunc(value, isBinary) {
+			c.Data[k] = string(value)
+		} else {
+			c.BinaryData[k] = value
+		}
+	}
+	name = join(name, hash(nil, data))
+	t.add(at, name, named(c, "v1", "ConfigMap", name))
+	return name
+}
+
+// isBinary reports whether a character does not pass through YAML unchanged.
+func isBinary(c rune) bool {
+	return c < ' ' && c != '\t' && c != '\n' && c != '\r' || 0x7f <= c && c <= 0x9f || c == 0xfffe || c == 0xffff
+}
+
+func (t *translation) addSecret(at key, name string, data map[string][]byte) string {
+	size := 0
+	for _, value := range data {
+		size += len(value)
+	}
+	if size > maxBytes {
+		at.refuse("%v, which a Secret cannot hold: put large data into the image", errTooLarge)
+	}
+	secret := &corev1.Secret{Immutable: new(true), Data: data}
+	secret.Name = name
+	t.out.secrets = append(t.out.secrets, secret)
+	return placeholder(secret)
+}
+
+func dataVolume(name string, items []corev1.KeyToPath, secret bool) corev1.VolumeSource {
+	if secret {
+		return corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: name, Items: items}}
+	}
+	return corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: name}, Items: items}}
+}

@@ -1,0 +1,157 @@
+package compose
+
+import (
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// text is a setting or a mounted file in which a service may name hosts.
+type text struct {
+	at    key
+	value string
+}
+
+func (s *service) remember(at key, words ...string) {
+	s.texts = append(s.texts, text{at, strings.Join(words, " ")})
+}
+
+// mentions returns the keys that use a name as a host: in a URL, before a port, or as the value of a setting such as DB_HOST.
+func (s *service) mentions(name string) (keys []key) {
+	var asHost *regexp.Regexp
+	for _, t := range s.texts {
+		if !strings.Contains(t.value, name) {
+			continue
+		}
+		if asHost == nil {
+			asHost = regexp.MustCompile(strings.ReplaceAll(
+				`(://|@|\s-h ?|(?i:host|hostname|addr|address|server)["']?[ =:]+["']?)%(:\d|[^\w.:@-]|$)|(^|[^\w./-])%:\d+\b`,
+				"%", regexp.QuoteMeta(name)))
+		}
+		if asHost.MatchString(t.value) {
+			keys = append(keys, t.at)
+		}
+	}
+	return keys
+}
+
+func (s *service) hasFixedAddress() bool { return s.Deploy.EndpointMode == "vip" }
+
+func (s *service) ownName() {
+	switch at := s.at("deploy", "endpoint_mode"); {
+	case s.hasFixedAddress() && len(s.listens) == 0:
+		at.refuse("a fixed address serves only known ports: list them under expose")
+	case s.hasFixedAddress():
+		s.addService(at, "vip", corev1.ServiceSpec{Ports: s.listens})
+	case s.Deploy.EndpointMode != "" && s.Deploy.EndpointMode != "dnsrr":
+		at.refuse("the mode is unknown: write vip or dnsrr")
+	}
+	s.addName(s.key, s.Name)
+}
+
+func (s *service) aliases() {
+	s.addName(s.at("container_name"), s.ContainerName)
+	if origin := s.t.origins["Service "+label(s.Hostname)]; strings.Contains(s.Hostname, ".") || origin != "" && origin != s.title() {
+		s.at("hostname").note("only the container itself has this name: other services reach it as %s", s.w.name)
+	} else {
+		s.addName(s.at("hostname"), s.Hostname)
+	}
+	for _, name := range sorted(s.Networks) {
+		network, at := valueOf(s.Networks[name]), s.at("networks", name)
+		for _, alias := range network.Aliases {
+			s.addName(at.at("aliases").item(alias), alias)
+		}
+		if use := network.UseServiceNameAlias; use != nil && !*use {
+			at.at("use_service_name_alias").note("ignored: a name resolves in the whole project")
+		}
+	}
+	for _, link := range s.Links {
+		if name, alias, _ := strings.Cut(link, ":"); s.t.byName[name] != nil {
+			s.t.byName[name].addName(s.at("links").item(link), alias)
+		}
+	}
+}
+
+// addName lets a name resolve to the service's pods, on every port.
+func (s *service) addName(at key, name string) {
+	if name == "" {
+		return
+	}
+	// A rolling service must not get requests before it is ready. Members of a database cluster must find each other before that.
+	spec := corev1.ServiceSpec{Type: corev1.ServiceTypeClusterIP, ClusterIP: corev1.ClusterIPNone, Selector: s.w.selector(),
+		PublishNotReadyAddresses: s.w.surge == 0}
+	if s.hasFixedAddress() { // a stored headless Service cannot get an address, but it can become an alias
+		spec = corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName,
+			ExternalName: join(s.w.name, "vip") + "." + s.t.out.Namespace + ".svc.cluster.local"}
+	}
+	s.t.add(at, s.title(), named(&corev1.Service{Spec: spec}, "v1", "Service", label(name)))
+	if !spec.PublishNotReadyAddresses && s.pod.Hostname == "" && len(s.mentions(name)) > 0 {
+		s.pod.Hostname = label(name) // the pod finds itself in /etc/hosts before it is ready
+	}
+	if label(name) == strings.ToLower(name) {
+		return
+	}
+	at.note("the name %s is not a DNS label, so it is %s in the cluster", name, label(name))
+	for _, client := range s.t.services {
+		for _, use := range client.mentions(name) {
+			if strings.Contains(name, ".") {
+				use.note("the host %s is looked up outside the cluster: write %s to reach the service directly", name, label(name))
+			} else {
+				use.refuse("the host %s is not a DNS label, and does not resolve: write %s, here and in %s", name, label(name), at.title())
+			}
+		}
+	}
+}
+
+// resolver sets the pod's own name, its /etc/hosts and its /etc/resolv.conf.
+func (s *service) resolver() {
+	s.hostname()
+	for _, host := range sorted(s.ExtraHosts) {
+		at, name := s.at("extra_hosts").item(host), strings.ToLower(host)
+		at.valid(name, validation.IsDNS1123Subdomain, "write a DNS name")
+		for _, text := range s.ExtraHosts[host] {
+			if address, err := netip.ParseAddr(text); err != nil {
+				at.refuse("%.80q is not an IP address, and pods have no Docker host: write the machine's address", text)
+			} else {
+				s.addHost(address.String(), name)
+			}
+		}
+	}
+	if len(s.DNS) > 0 {
+		s.at("dns").note("ignored: only cluster DNS knows the services; the ConfigMap holt-dns sets its upstream servers")
+	}
+	config := corev1.PodDNSConfig{Searches: s.DNSSearch}
+	for _, option := range s.DNSOpts {
+		name, value, _ := strings.Cut(option, ":")
+		config.Options = append(config.Options, corev1.PodDNSConfigOption{Name: name, Value: unlessZero(value)})
+	}
+	s.pod.DNSConfig = unlessZero(config)
+}
+
+func (s *service) hostname() {
+	full := strings.ToLower(strings.TrimSuffix(s.Hostname+"."+s.DomainName, "."))
+	switch {
+	case full == "":
+	case s.Hostname == "":
+		s.at("domainname").note("ignored: the service has no hostname")
+	case s.NetworkMode == "host":
+		s.at("hostname").note("the container has its node's name, because it uses the node's network")
+	case !strings.Contains(full, "."):
+		s.pod.Hostname = label(full)
+	case s.at("hostname").valid(full, validation.IsDNS1123Subdomain, "write a DNS name"):
+		s.pod.HostnameOverride = &full
+	}
+}
+
+// addHost keeps one entry for each address, as server-side apply requires.
+func (s *service) addHost(address, name string) {
+	if i := slices.IndexFunc(s.pod.HostAliases, func(a corev1.HostAlias) bool { return a.IP == address }); i >= 0 {
+		s.pod.HostAliases[i].Hostnames = append(s.pod.HostAliases[i].Hostnames, name)
+	} else {
+		s.pod.HostAliases = append(s.pod.HostAliases, corev1.HostAlias{IP: address, Hostnames: []string{name}})
+	}
+}

@@ -1,0 +1,43 @@
+package compose
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/tree"
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+const extension = "x-holt"
+
+// checkExtension reports an extension that has no effect. Other extensions at the top level hold anchors, and need no note.
+func checkExtension(k key, parent tree.Path, name string) {
+	switch {
+	case name == extension && parent != inService && parent != "volumes.*":
+		k.refuse("it has no meaning here: move it into a service or a top-level volume")
+	case name != extension && parent != "" && name != types.SecretConfigXValue:
+		k.note("ignored: Holt's only extension is %s", extension)
+	}
+}
+
+// settings returns the values of x-holt as text, or nil if it is missing or refused.
+func settings(k key, extensions types.Extensions, names ...string) map[string]string {
+	value, present := extensions[extension]
+	fields, ok := value.(map[string]any)
+	if !ok {
+		if present {
+			k.refuse("it is not a mapping: give it the keys %s", strings.Join(names, " and "))
+		}
+		return nil
+	}
+	texts := map[string]string{}
+	for name, value := range fields {
+		if !slices.Contains(names, name) {
+			k.at(name).refuse("the key is unknown: use %s", strings.Join(names, " and "))
+		} else if value != nil {
+			texts[name] = fmt.Sprint(value)
+		}
+	}
+	return texts
+}

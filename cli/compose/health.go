@@ -1,0 +1,137 @@
+package compose
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+)
+
+const (
+	// drainSeconds is how long an old pod serves before its signal. It exceeds the 5 s for which clients may keep the pod's DNS record.
+	drainSeconds = 7
+	// startSeconds is how long a program without a probe gets to listen or to crash, before it counts as ready.
+	startSeconds = 3
+	// Docker's defaults.
+	checkSeconds, checkRetries, graceSeconds = 30, 3, 10
+)
+
+// health makes the probes. No probe restarts the container, as in Docker.
+func (s *service) health() {
+	check, at := valueOf(s.HealthCheck), s.at("healthcheck")
+	switch {
+	case check.Disable, len(check.Test) > 0 && check.Test[0] == "NONE":
+	case s.w.kind == job:
+		if s.HealthCheck != nil {
+			at.note("ignored: the service runs once, and its exit status counts")
+		}
+	case len(check.Test) == 0:
+		if s.HealthCheck != nil {
+			at.note("ignored: it has no test, and the HEALTHCHECK of an image does not run")
+		}
+		s.probePort()
+	case len(check.Test) > 1 && check.Test[0] == "CMD":
+		s.probeCommand(check, check.Test[1:])
+	case len(check.Test) > 1 && check.Test[0] == "CMD-SHELL":
+		s.probeCommand(check, append([]string{"/bin/sh", "-c"}, check.Test[1:]...))
+	default:
+		at.at("test").refuse("the test has no command: write [CMD, PROGRAM, ARGUMENTS], or one text for the shell")
+	}
+}
+
+func (s *service) probeCommand(check types.HealthCheckConfig, command []string) {
+	s.remember(s.at("healthcheck", "test"), command...)
+	probe := corev1.Probe{
+		ProbeHandler:     corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: literals(command)}},
+		PeriodSeconds:    seconds(check.Interval, checkSeconds),
+		TimeoutSeconds:   seconds(check.Timeout, checkSeconds),
+		FailureThreshold: cmp.Or(count(valueOf(check.Retries)), checkRetries),
+	}
+	s.container.ReadinessProbe = new(probe)
+	// The startup probe only spares a new pod the wait for a long interval.
+	if period := seconds(check.StartInterval, 2); period < probe.PeriodSeconds {
+		probe.PeriodSeconds, probe.FailureThreshold = period, math.MaxInt32
+		s.container.StartupProbe = &probe
+	}
+}
+
+// probePort keeps requests from a new pod until it listens. It is a startup probe, because some servers log or count each connection.
+func (s *service) probePort() {
+	tcp := slices.DeleteFunc(slices.Clone(s.listens), func(p corev1.ServicePort) bool { return p.Protocol != corev1.ProtocolTCP })
+	if len(tcp) == 0 {
+		return
+	}
+	if len(tcp) > 1 && s.sitePort == 0 {
+		s.note("the service counts as ready when its first port, %d, is open: add a healthcheck if that is wrong", tcp[0].Port)
+	}
+	s.container.StartupProbe = &corev1.Probe{PeriodSeconds: 1, FailureThreshold: math.MaxInt32,
+		ProbeHandler: corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(tcp[0].Port)}}}
+}
+
+// lifecycle makes the hooks, and the pauses that let a rollout lose no request.
+func (s *service) lifecycle() {
+	l := corev1.Lifecycle{PostStart: s.hook("post_start", s.PostStart), PreStop: s.hook("pre_stop", s.PreStop), StopSignal: s.stopSignal()}
+	grace := int64(graceSeconds)
+	if s.StopGracePeriod != nil {
+		grace = int64(seconds(s.StopGracePeriod, 1)) // with 0, the next pod would not wait for the end of this pod
+	}
+	rolls := s.w.surge > 0
+	if rolls && l.PreStop == nil {
+		l.PreStop, grace = pause(drainSeconds), grace+drainSeconds
+	} else if rolls {
+		s.at("pre_stop").note("the hook replaces the pause in which clients leave an old pod: let it wait %d s first", drainSeconds)
+	}
+	if s.container.ReadinessProbe == nil && s.container.StartupProbe == nil && s.w.kind != job {
+		s.w.minReady = max(s.w.minReady, startSeconds)
+		if rolls {
+			l.PostStart = cmp.Or(l.PostStart, pause(startSeconds))
+		}
+	}
+	s.pod.TerminationGracePeriodSeconds, s.container.Lifecycle = &grace, unlessZero(l)
+}
+
+func pause(seconds int64) *corev1.LifecycleHandler {
+	return &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: seconds}}
+}
+
+// hook does not escape $, because Kubernetes expands no variables in hooks.
+func (s *service) hook(name string, hooks []types.ServiceHook) *corev1.LifecycleHandler {
+	if len(hooks) == 0 {
+		return nil
+	}
+	if len(hooks) > 1 || len(hooks[0].Command) == 0 {
+		s.at(name).refuse("a container's hook has exactly one command: join the commands in a script")
+	}
+	return &corev1.LifecycleHandler{Exec: &corev1.ExecAction{Command: hooks[0].Command}}
+}
+
+// signals are Linux's names, in the order of their numbers.
+const signals = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ " +
+	"VTALRM PROF WINCH IO PWR SYS"
+
+func (s *service) stopSignal() *corev1.Signal {
+	if s.StopSignal == "" {
+		return nil
+	}
+	names, name := strings.Fields(signals), strings.TrimPrefix(strings.ToUpper(s.StopSignal), "SIG")
+	if n, ok := number(name, len(names)); ok {
+		name = names[n-1]
+	} else if !slices.Contains(names, name) && !strings.HasPrefix(name, "RTM") {
+		s.at("stop_signal").refuse("the signal is unknown: write a name such as SIGINT")
+	}
+	s.pod.OS = &corev1.PodOS{Name: corev1.Linux} // Kubernetes requires it for a signal
+	return new(corev1.Signal("SIG" + name))
+}
+
+// seconds rounds a duration up. It returns otherwise for a duration that is missing or not positive.
+func seconds(d *types.Duration, otherwise int32) int32 {
+	if valueOf(d) <= 0 {
+		return otherwise
+	}
+	return int32(math.Ceil(min(time.Duration(*d), 365*24*time.Hour).Seconds()))
+}

@@ -1,0 +1,96 @@
+package compose
+
+import (
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/sirupsen/logrus"
+)
+
+// logger guards the global logger of logrus, to which compose-go writes its warnings.
+var logger sync.Mutex
+
+// catchWarnings turns the warnings of compose-go into notes, until the caller restores the logger.
+func (r *report) catchWarnings() (restore func()) {
+	logger.Lock()
+	l := logrus.StandardLogger()
+	out, hooks := l.Out, l.ReplaceHooks(logrus.LevelHooks{logrus.WarnLevel: {r}})
+	l.SetOutput(io.Discard)
+	return func() {
+		l.SetOutput(out)
+		l.ReplaceHooks(hooks)
+		logger.Unlock()
+	}
+}
+
+// Levels is a method of logrus.Hook.
+func (*report) Levels() []logrus.Level { return []logrus.Level{logrus.WarnLevel} }
+
+// Fire notes a variable that is not set. The other warnings are about old spellings, which still work.
+func (r *report) Fire(e *logrus.Entry) error {
+	name, _, ok := strings.Cut(strings.TrimPrefix(e.Message, `The "`), `" variable is not set`)
+	if !ok {
+		return nil
+	}
+	if f := r.envFile; f != nil { // the name may be a part of a password
+		r.noteAt(position{f.path, f.lineOfVariable(name)}, "a $ names a variable that is not set: to keep the $, put the value in single quotes")
+		return nil
+	}
+	at := position{file: r.main}
+	for _, path := range sorted(r.files) {
+		if line := r.files[path].lineOfVariable(name); line > 0 {
+			at = position{path, line}
+		}
+	}
+	r.noteAt(at, "the variable %s is not set, and counts as empty: set it in .env, or write $$ for a $", name)
+	return nil
+}
+
+func (s *source) lineOfVariable(name string) int {
+	found := regexp.MustCompile(`(?m)^[ \t]*[^#\s].*\$\{?` + regexp.QuoteMeta(name) + `\b`).FindStringIndex(s.text)
+	if found == nil {
+		return 0
+	}
+	return 1 + strings.Count(s.text[:found[0]], "\n")
+}
+
+// explain refuses the project for an error of compose-go, at the key that the error's text names.
+func (r *report) explain(err error) {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, err := range joined.Unwrap() {
+			r.explain(err)
+		}
+		return
+	}
+	text, advice := err.Error(), "correct the file"
+	switch {
+	case strings.Contains(text, "invalid interpolation format"):
+		text, _, _ = strings.Cut(text, ".\n") // the rest shows the value
+		advice = "write $$ for a $"
+	case strings.Contains(text, "required variable"):
+		advice = "set it in .env or in the shell"
+	case strings.Contains(text, "project name"):
+		advice = "give the project a name, such as name: shop"
+	}
+	text = regexp.MustCompile(`^validating .*?: |^decoding failed.*|: invalid compose project$`).ReplaceAllString(text, "")
+	k := r.top()
+	if path := regexp.MustCompile(`\b(services|volumes|networks|secrets|configs)[.\[][^\s:']+`).FindString(text); path != "" {
+		k = k.at(strings.FieldsFunc(path, func(c rune) bool { return strings.ContainsRune(".[]", c) })...)
+	} else if name := regexp.MustCompile(`(?:service|reference:)\s+"?([\w.-]+)`).FindStringSubmatch(text); name != nil {
+		k = k.at("services", name[1])
+	}
+	r.refuseAt(k.find().position, "%s: %s", strings.Join(strings.Fields(text), " "), advice)
+}
+
+// cutLine splits a parser's message at "line N: ". The line is 0 if the message names no line.
+func cutLine(text string) (line int, rest string) {
+	found := regexp.MustCompile(`line (\d+): (.*)`).FindStringSubmatch(text)
+	if found == nil {
+		return 0, text
+	}
+	line, _ = strconv.Atoi(found[1])
+	return line, found[2]
+}

@@ -1,0 +1,161 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// Options select a project, as the flags of docker compose do.
+type Options struct {
+	// Dir is searched if no file is given. Relative paths in Files and EnvFiles begin there. The default is the current folder.
+	Dir string
+	// Files replaces the search. The folder of the first file is the project's folder.
+	Files []string
+	// EnvFiles replaces .env.
+	EnvFiles []string
+	Profiles []string
+	// Name replaces the project's name, which becomes the namespace.
+	Name string
+	// Env has the variables of the process, as NAME=VALUE. They win over .env.
+	Env []string
+}
+
+// Found reports whether a folder has a Compose file under one of the usual names.
+func Found(dir string) bool { return len(existing(dir, cli.DefaultFileNames...)) > 0 }
+
+// Load reads and translates a project. The error has one line for each refusal.
+func Load(ctx context.Context, o Options) (*Project, error) {
+	dir, err := filepath.Abs(o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	r := &report{dir: dir, sources: sources{files: map[string]*source{}, env: types.NewMapping(o.Env)}}
+	defer r.catchWarnings()()
+	details := r.open(o)
+	if err := r.err(); err != nil {
+		return nil, err
+	}
+	model, in, invalid := parse(ctx, details, o)
+	var p *Project
+	if in != nil {
+		p = translate(r, in, model)
+	}
+	// The translation names all undefined references with their lines, and compose-go only the first.
+	if invalid != nil && len(r.refusals) == 0 {
+		r.explain(invalid)
+	}
+	if err := cmp.Or(ctx.Err(), r.err()); err != nil {
+		return nil, err
+	}
+	p.Notes = r.lines(r.notes)
+	return p, nil
+}
+
+// open reads the variables and the Compose files.
+func (r *report) open(o Options) types.ConfigDetails {
+	files, home := inFolder(r.dir, o.Files...), r.dir
+	if len(files) > 0 {
+		home = filepath.Dir(files[0])
+	}
+	envFiles := inFolder(r.dir, o.EnvFiles...)
+	if len(envFiles) == 0 {
+		envFiles = existing(home, ".env")
+	}
+	variables := types.Mapping{}
+	for _, file := range envFiles {
+		r.readVariables(position{file: file}, types.EnvFile{Path: file, Required: true}, variables)
+	}
+	r.env.Merge(variables)
+	if len(files) == 0 {
+		files = r.search()
+	}
+	details := types.ConfigDetails{Environment: r.env}
+	for _, file := range files {
+		details.WorkingDir = filepath.Dir(files[0])
+		if s := r.addLayer(position{file: file}, file, details.WorkingDir); s != nil {
+			details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: file, Content: []byte(s.text)})
+			r.main = cmp.Or(r.main, file)
+		}
+	}
+	return details
+}
+
+// search finds the Compose file and its override file. Unlike Docker it does not look in parent folders, which may hold another project.
+func (r *report) search() []string {
+	if list := r.env[consts.ComposeFilePath]; list != "" {
+		return inFolder(r.dir, strings.Split(list, cmp.Or(r.env[consts.ComposePathSeparator], string(os.PathListSeparator)))...)
+	}
+	if !Found(r.dir) {
+		r.refuseAt(position{file: r.dir}, "the folder has no compose.yaml or docker-compose.yml: name the file with -f")
+		return nil
+	}
+	var files []string
+	for _, names := range [][]string{cli.DefaultFileNames, cli.DefaultOverrideFileNames} {
+		if found := existing(r.dir, names...); len(found) > 0 {
+			files = append(files, found[0])
+			for _, other := range found[1:] {
+				r.noteAt(position{other, 1}, "the file is not read, because %s comes first", filepath.Base(found[0]))
+			}
+		}
+	}
+	return files
+}
+
+// parse returns the merged files as a tree and as a project. An inconsistent project comes together with its error.
+func parse(ctx context.Context, details types.ConfigDetails, o Options) (model map[string]any, in *types.Project, err error) {
+	defer func() {
+		if cause := recover(); cause != nil { // compose-go asserts some types before it validates them
+			in, err = nil, fmt.Errorf("a value has the wrong type (%v)", cause)
+		}
+	}()
+	name := cmp.Or(o.Name, details.Environment[consts.ComposeProjectName])
+	if len(o.Profiles) == 0 {
+		o.Profiles = strings.Fields(strings.ReplaceAll(details.Environment[consts.ComposeProfiles], ",", " "))
+	}
+	options := func(l *loader.Options) {
+		l.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(details.WorkingDir))), name != "")
+		l.Profiles, l.SkipResolveEnvironment, l.SkipResolveLabels = o.Profiles, true, true
+	}
+	if model, err = loader.LoadModelWithContext(ctx, details, options); err != nil {
+		return nil, nil, err
+	}
+	if in, err = loader.LoadWithContext(ctx, details, options); err != nil {
+		in, _ = loader.LoadWithContext(ctx, details, options, func(l *loader.Options) { l.SkipConsistencyCheck = true })
+	}
+	return model, in, err
+}
+
+func inFolder(dir string, paths ...string) []string {
+	paths = slices.Clone(paths)
+	for i, path := range paths {
+		if !filepath.IsAbs(path) {
+			paths[i] = filepath.Join(dir, path)
+		}
+	}
+	return paths
+}
+
+// existing also returns files that cannot be examined, so that reading them names the cause.
+func existing(dir string, names ...string) []string {
+	if info, err := os.Stat(cmp.Or(dir, ".")); err != nil || !info.IsDir() {
+		return nil
+	}
+	return slices.DeleteFunc(inFolder(dir, names...), func(path string) bool {
+		info, err := os.Stat(path)
+		return errors.Is(err, os.ErrNotExist) || err == nil && info.IsDir()
+	})
+}
+
+func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -1,0 +1,89 @@
+package compose
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+// volumesLabel marks the pods that must share a node, because they share volumes.
+const volumesLabel = "holt.dev/volume-group"
+
+func (s *service) placement() {
+	if system, rest, _ := strings.Cut(s.Platform, "/"); system != "" && system != "linux" {
+		s.at("platform").refuse("nodes run only images for Linux: use linux/amd64 or linux/arm64")
+	} else if name, _, _ := strings.Cut(rest, "/"); name != "" {
+		s.pod.NodeSelector = map[string]string{corev1.LabelArchStable: architecture(name)}
+	}
+	var term corev1.NodeSelectorTerm
+	for _, text := range s.Deploy.Placement.Constraints {
+		term.MatchExpressions = append(term.MatchExpressions, constraint(s.at("deploy", "placement", "constraints").item(text), text))
+	}
+	if term.MatchExpressions != nil {
+		s.pod.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
+			RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{term}}}}
+	}
+}
+
+func architecture(name string) string {
+	return strings.NewReplacer("x86_64", "amd64", "aarch64", "arm64").Replace(name)
+}
+
+func constraint(at key, text string) corev1.NodeSelectorRequirement {
+	operator, sign := corev1.NodeSelectorOpIn, "=="
+	if strings.Contains(text, "!=") {
+		operator, sign = corev1.NodeSelectorOpNotIn, "!="
+	}
+	name, value, _ := strings.Cut(text, sign)
+	name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+	nodeLabel, ok := strings.CutPrefix(name, "node.labels.")
+	if !ok {
+		nodeLabel = map[string]string{"node.hostname": corev1.LabelHostname, "node.platform.os": corev1.LabelOSStable,
+			"node.platform.arch": corev1.LabelArchStable}[name]
+	}
+	if nodeLabel == corev1.LabelArchStable {
+		value = architecture(value)
+	}
+	if value == "" || len(validation.IsQualifiedName(nodeLabel))+len(validation.IsValidLabelValue(value)) > 0 {
+		at.refuse("nodes have no such property: compare node.hostname, node.platform.arch or node.labels.NAME by == or !=")
+	}
+	return corev1.NodeSelectorRequirement{Key: nodeLabel, Operator: operator, Values: []string{value}}
+}
+
+// keepTogether puts services that share claims on one node. Otherwise two claims of a later service could be made on different nodes.
+func (t *translation) keepTogether() {
+	for _, s := range t.services {
+		group, claims := t.sharers(s)
+		if len(claims) == 0 || len(group) == 1 && s.GetScale() <= 1 && s.w.surge == 0 {
+			continue
+		}
+		name := label(slices.Min(claims))
+		s.w.template.Labels[volumesLabel] = name
+		s.pod.Affinity = new(valueOf(s.pod.Affinity))
+		s.pod.Affinity.PodAffinity = &corev1.PodAffinity{RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{{
+			TopologyKey: corev1.LabelHostname, LabelSelector: &metav1.LabelSelector{MatchLabels: map[string]string{volumesLabel: name}}}}}
+	}
+}
+
+// sharers returns the services that are connected with s by claims, also through other services, and these claims.
+// External claims do not count, because several nodes may be able to mount them.
+func (t *translation) sharers(s *service) (group []*service, claims []string) {
+	group = []*service{s}
+	for i := 0; i < len(group); i++ {
+		for _, claim := range group[i].claims {
+			if t.origins[claimKind+" "+claim] == "" {
+				continue
+			}
+			claims = append(claims, claim)
+			for _, other := range t.services {
+				if slices.Contains(other.claims, claim) && !slices.Contains(group, other) {
+					group = append(group, other)
+				}
+			}
+		}
+	}
+	return group, claims
+}

@@ -1,0 +1,136 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/holt-project/holt/internal/contract/ports"
+)
+
+// maxPorts bounds the ports of a service, because a Service lists each port of a range.
+const maxPorts = 256
+
+func (s *service) ports() {
+	if len(s.Ports) > maxPorts {
+		s.at("ports").refuse("the service has more than %d ports: use a smaller range, or network_mode: host", maxPorts)
+		return
+	}
+	var fixed, random []corev1.ServicePort
+	for _, p := range s.Ports {
+		at := s.at("ports").item(portID(p))
+		port := s.listen(at, p)
+		if !s.isPublic(at, p) {
+			continue
+		}
+		s.public = withPort(s.public, port)
+		if p.Published == "" || p.Published == "0" {
+			random = withPort(random, port)
+		} else {
+			fixed = withPort(fixed, s.publish(at, p, port))
+		}
+	}
+	if fixed != nil {
+		s.addService(s.at("ports"), "published",
+			corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer, Ports: fixed, AllocateLoadBalancerNodePorts: new(false)})
+	}
+	if random != nil {
+		s.addService(s.at("ports"), "nodeport", corev1.ServiceSpec{Type: corev1.ServiceTypeNodePort, Ports: random})
+	}
+	s.expose()
+}
+
+func (s *service) expose() {
+	for _, text := range s.Expose {
+		at := s.at("expose").item(text)
+		exposed, err := types.ParsePortConfig(text)
+		if err != nil || len(s.listens)+len(exposed) > 2*maxPorts {
+			at.refuse("%.80q is not a port or a small range: write 8080 or 53/udp, or remove it, because services reach every port", text)
+			continue
+		}
+		for _, p := range exposed {
+			s.listen(at, p)
+		}
+	}
+}
+
+// listen records a port of the container.
+func (s *service) listen(at key, p types.ServicePortConfig) corev1.ServicePort {
+	protocol := corev1.Protocol(strings.ToUpper(cmp.Or(p.Protocol, "tcp")))
+	if p.Target == 0 || p.Target > math.MaxUint16 || protocol != corev1.ProtocolTCP && protocol != corev1.ProtocolUDP && protocol != corev1.ProtocolSCTP {
+		at.refuse("the port is not valid: use a target from 1 to 65535, with tcp, udp or sctp")
+	}
+	port := corev1.ServicePort{Protocol: protocol, Port: int32(p.Target), TargetPort: intstr.FromInt32(int32(p.Target)),
+		AppProtocol: unlessZero(p.AppProtocol)}
+	s.listens = withPort(s.listens, port)
+	return port
+}
+
+func withPort(list []corev1.ServicePort, port corev1.ServicePort) []corev1.ServicePort {
+	port.Name = strings.ToLower(fmt.Sprintf("%s-%d", port.Protocol, port.Port))
+	if slices.ContainsFunc(list, func(p corev1.ServicePort) bool { return p.Name == port.Name }) {
+		return list
+	}
+	return append(list, port)
+}
+
+func (s *service) isPublic(at key, p types.ServicePortConfig) bool {
+	switch address, _ := netip.ParseAddr(cmp.Or(p.HostIP, "::")); {
+	case s.NetworkMode == "host", s.NetworkMode == "none":
+		at.note("ignored: network_mode is %s", s.NetworkMode)
+	case s.isInternal():
+		at.note("the port is not published, because all networks of the service are internal")
+	case address.IsLoopback():
+		at.note("a port of %s is not published: reach it with kubectl port-forward deployment/%s", p.HostIP, s.w.name)
+	case !address.IsUnspecified():
+		at.refuse("a load balancer cannot keep to the address %s: remove it to publish the port, or write 127.0.0.1", p.HostIP)
+	default:
+		return true
+	}
+	return false
+}
+
+// publish gives a port of the container its number at the load balancer.
+func (s *service) publish(at key, p types.ServicePortConfig, port corev1.ServicePort) corev1.ServicePort {
+	first, _, isRange := strings.Cut(p.Published, "-")
+	n, ok := number(first, math.MaxUint16)
+	id, target := fmt.Sprintf("%d/%s", n, port.Protocol), fmt.Sprintf("%s:%d", s.Name, p.Target)
+	s.t.published[id] = cmp.Or(s.t.published[id], target)
+	switch web := port.Protocol == corev1.ProtocolTCP && (n == ports.HTTP || n == ports.HTTPS); {
+	case !ok:
+		at.refuse("the published port is not valid: use a number from 1 to 65535")
+	case s.t.published[id] != target:
+		at.refuse("the port %s already leads to %s: publish another port", id, s.t.published[id])
+	case web && len(s.t.hosts) > 0:
+		at.refuse("the site of %s needs the port %d: remove the port, or bind it to 127.0.0.1", extension, n)
+	case web:
+		at.note("the nodes give the port %d either to one service or to all sites: use %s to share it, with HTTPS", n, extension)
+	case slices.Contains([]int32{ports.API, ports.Console, ports.Gossip, ports.Gossip + 1, ports.Kubelet, ports.VXLAN, ports.WireGuard}, n):
+		at.note("Holt uses the port %d itself, so the service may not get it: publish another port", n)
+	}
+	if isRange || p.Mode == "host" {
+		at.note("one load balancer serves all replicas, at the port %d", n)
+	}
+	port.Port = n
+	return port
+}
+
+func (s *service) addService(at key, suffix string, spec corev1.ServiceSpec) (name string) {
+	name, spec.Selector = join(s.w.name, suffix), s.w.selector()
+	s.t.add(at, at.title(), named(&corev1.Service{Spec: spec}, "v1", "Service", name))
+	return name
+}
+
+// number reads a number from 1 to limit.
+func number(text string, limit int) (int32, bool) {
+	n, err := strconv.Atoi(text)
+	return int32(n), err == nil && n >= 1 && n <= limit
+}

@@ -1,0 +1,117 @@
+package compose
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+)
+
+const (
+	// ServiceLabel has the service's name on its workload and its pods.
+	ServiceLabel = "app.kubernetes.io/name"
+	// KeySecret is the Secret that keeps Project.Key in the project's namespace, under KeyField.
+	KeySecret, KeyField = "holt-compose", "key"
+)
+
+// Project is a translated Compose project.
+type Project struct {
+	Namespace string
+	Builds    []Build
+	// Notes name the differences from Docker, each as "file:line: key: reason".
+	Notes []string
+	// Key goes into the hashes in the names of Secrets. Without it, a reader of pods can test guesses of a password against a name.
+	// Set it before Stages: to the stored value of KeySecret, or else to random bytes. Stage 0 then has that Secret.
+	Key []byte
+
+	secrets   []*corev1.Secret // their names lack the hash
+	objects   []object
+	workloads []*workload // each after its dependencies
+}
+
+type object interface {
+	metav1.Object
+	runtime.Object
+}
+
+// Stages returns the objects in the order of depends_on. Stage 0 has the Namespace, and all objects that are not workloads.
+// images has the image of each Build, by service. It may replace the images of other services too.
+func (p *Project) Stages(images map[string]string) ([][]*unstructured.Unstructured, error) {
+	secrets, names := p.namedSecrets()
+	stages := [][]object{{named(&corev1.Namespace{}, "v1", "Namespace", p.Namespace)}}
+	stages[0] = append(append(stages[0], secrets...), p.objects...)
+	versions := map[string]string{}
+	for _, w := range p.workloads {
+		template, err := w.complete(images, names, versions)
+		if err != nil {
+			return nil, err
+		}
+		versions[w.service] = hash(nil, template)
+		if w.stage == len(stages) {
+			stages = append(stages, nil)
+		}
+		stages[w.stage] = append(stages[w.stage], w.object(template))
+	}
+	out := make([][]*unstructured.Unstructured, len(stages))
+	for i, stage := range stages {
+		for _, o := range stage {
+			u, err := p.manifest(o)
+			if err != nil {
+				return nil, fmt.Errorf("encoding %s: %w", o.GetName(), err)
+			}
+			out[i] = append(out[i], u)
+		}
+	}
+	return out, nil
+}
+
+// namedSecrets returns the Secrets under their final names, and these names by the placeholders in the pod templates.
+func (p *Project) namedSecrets() (secrets []object, names map[string]string) {
+	if len(p.Key) > 0 && len(p.secrets) > 0 {
+		secrets = append(secrets, named(&corev1.Secret{Data: map[string][]byte{KeyField: p.Key}}, "v1", "Secret", KeySecret))
+	}
+	names = map[string]string{}
+	for _, s := range p.secrets {
+		if id := placeholder(s); names[id] == "" {
+			names[id] = join(s.Name, hash(p.Key, []any{p.Namespace, s.Name, s.Data}))
+			secrets = append(secrets, named(s.DeepCopy(), "v1", "Secret", names[id]))
+		}
+	}
+	return secrets, names
+}
+
+// placeholder stands for the name of a Secret until the key is known. No external Secret has such a name.
+func placeholder(s *corev1.Secret) string { return s.Name + ":" + hash(nil, s.Data) }
+
+func (p *Project) manifest(o object) (*unstructured.Unstructured, error) {
+	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(o)
+	if err != nil {
+		return nil, err
+	}
+	delete(fields, "status")
+	u := &unstructured.Unstructured{Object: fields}
+	if u.GetKind() == "Namespace" {
+		delete(fields, "spec")
+	} else {
+		u.SetNamespace(p.Namespace)
+	}
+	return u, nil
+}
+
+func named(o object, apiVersion, kind, name string) object {
+	o.GetObjectKind().SetGroupVersionKind((&metav1.TypeMeta{APIVersion: apiVersion, Kind: kind}).GroupVersionKind())
+	o.SetName(name)
+	return o
+}
+
+func hash(key []byte, content any) string {
+	h := hmac.New(sha256.New, key)
+	_ = json.NewEncoder(h).Encode(content) // texts and API types always encode
+	return hex.EncodeToString(h.Sum(nil)[:5])
+}

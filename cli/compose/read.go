@@ -1,0 +1,98 @@
+package compose
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// maxBytes is the capacity of a ConfigMap or a Secret. It also bounds each file that is read.
+const maxBytes = corev1.MaxSecretSize
+
+var errTooLarge = errors.New("it has more than 1 MiB")
+
+// readFile reads a regular file. The error does not repeat the path.
+func readFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, errors.New("it is not a regular file")
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
+	if len(data) > maxBytes {
+		return nil, errTooLarge
+	}
+	return data, err
+}
+
+// readText returns a file in UTF-8 with Unix line ends.
+func readText(path string) (string, error) {
+	data, err := readFile(path)
+	if err != nil {
+		return "", err
+	}
+	text, _, err := transform.String(unicode.BOMOverride(transform.Nop), string(data))
+	if err != nil || strings.Contains(text, "\x00") {
+		return "", errors.New("it is not text in UTF-8, or in UTF-16 with a byte order mark")
+	}
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), nil
+}
+
+func (r *report) unreadable(from position, path string, err error) {
+	r.refuseAt(from, "cannot read %s: %v: correct the path or the file", r.relative(path), err)
+}
+
+// readVariables adds a file of NAME=VALUE lines to variables. from is the line that names the file.
+func (r *report) readVariables(from position, file types.EnvFile, variables types.Mapping) {
+	text, err := readText(file.Path)
+	switch {
+	case file.Path == os.DevNull, errors.Is(err, fs.ErrNotExist) && !bool(file.Required):
+	case err != nil:
+		r.unreadable(from, file.Path, err)
+	case file.Format == "raw":
+		r.parseRaw(text, variables)
+	case file.Format != "":
+		r.refuseAt(from, "the format %q is unknown: write raw, or remove it", file.Format)
+	default:
+		r.parseDotEnv(&source{path: file.Path, text: text}, variables)
+	}
+}
+
+func (r *report) parseDotEnv(file *source, variables types.Mapping) {
+	r.envFile = file
+	defer func() { r.envFile = nil }()
+	err := dotenv.ParseWithFormat(strings.NewReader(file.text), "", variables, r.env.Resolve, "")
+	if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
+		r.refuseAt(position{file.path, file.lineOfVariable(missing.Variable)}, "%v: set the variable", missing)
+	} else if err != nil { // its text may show a password
+		line, _ := cutLine(err.Error())
+		r.refuseAt(position{file.path, cmp.Or(line, 1)},
+			"invalid text from this line on: write NAME=VALUE, close each quote, and put a value with $ in single quotes")
+	}
+}
+
+// parseRaw reads the format of docker run --env-file, which has no quotes and no interpolation.
+func (r *report) parseRaw(text string, variables types.Mapping) {
+	for line := range strings.SplitSeq(text, "\n") {
+		name, value, ok := strings.Cut(strings.TrimLeft(line, " \t"), "=")
+		if !ok {
+			value, ok = r.env[name]
+		}
+		if ok && name != "" && name[0] != '#' {
+			variables[name] = value
+		}
+	}
+}

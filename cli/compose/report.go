@@ -1,0 +1,126 @@
+package compose
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// position is a line of a file. Line 0 stands for the whole file.
+type position struct {
+	file string
+	line int
+}
+
+type message struct {
+	position
+	text string
+}
+
+// report collects the notes and refusals of one Load.
+type report struct {
+	sources
+	dir             string  // messages name files relative to it
+	envFile         *source // the file of variables that is being parsed
+	notes, refusals []message
+}
+
+func (r *report) noteAt(at position, format string, args ...any) {
+	r.notes = append(r.notes, message{at, fmt.Sprintf(format, args...)})
+}
+
+func (r *report) refuseAt(at position, format string, args ...any) {
+	r.refusals = append(r.refusals, message{at, fmt.Sprintf(format, args...)})
+}
+
+func (r *report) err() error {
+	if len(r.refusals) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(r.lines(r.refusals), "\n"))
+}
+
+// lines formats messages in the order of the files. Control characters are replaced, because a terminal would obey them.
+func (r *report) lines(messages []message) (lines []string) {
+	slices.SortFunc(messages, func(a, b message) int {
+		return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.line, b.line), cmp.Compare(a.text, b.text))
+	})
+	for _, m := range slices.Compact(messages) {
+		place := r.relative(m.file)
+		if m.line > 0 {
+			place += ":" + strconv.Itoa(m.line)
+		}
+		lines = append(lines, strings.Map(func(c rune) rune {
+			if !unicode.IsPrint(c) {
+				return unicode.ReplacementChar
+			}
+			return c
+		}, fmt.Sprintf("%s: %.1000s", place, m.text)))
+	}
+	return lines
+}
+
+func (r *report) relative(path string) string {
+	if short, err := filepath.Rel(r.dir, path); err == nil && short != "." && len(short) < len(path) {
+		return short
+	}
+	return path
+}
+
+// key is a place in the merged files.
+type key struct {
+	r    *report
+	path []step
+}
+
+// step is the name of a key, or identifies an item of a list; see itemIDs.
+type step struct {
+	name   string
+	isItem bool
+}
+
+func (r *report) top(names ...string) key { return key{r: r}.at(names...) }
+
+func (k key) at(names ...string) key {
+	k.path = slices.Clip(k.path)
+	for _, name := range names {
+		k.path = append(k.path, step{name: name})
+	}
+	return k
+}
+
+func (k key) item(id string) key { return key{k.r, append(slices.Clip(k.path), step{id, true})} }
+
+func (k key) find() match { return k.r.locate(k.path) }
+
+func (k key) title() string {
+	var names []string
+	for _, s := range k.path {
+		if !s.isItem {
+			names = append(names, s.name)
+		}
+	}
+	return strings.Join(names, ".")
+}
+
+func (k key) note(format string, args ...any) {
+	k.r.noteAt(k.find().position, "%s: %s", k.title(), fmt.Sprintf(format, args...))
+}
+
+func (k key) refuse(format string, args ...any) {
+	k.r.refuseAt(k.find().position, "%s: %s", k.title(), fmt.Sprintf(format, args...))
+}
+
+// valid refuses a value for which one of Kubernetes' checks names a problem.
+func (k key) valid(value string, check func(string) []string, advice string) bool {
+	ok := len(check(value)) == 0
+	if !ok {
+		k.refuse("%.80q is not valid: %s", value, advice)
+	}
+	return ok
+}

@@ -1,0 +1,130 @@
+package compose
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// Kubernetes' defaults for the retries of a Job, and for the seconds in which a rollout must make progress.
+const usualRetries, usualDeadline = 6, 600
+
+// mode chooses the kind of workload.
+func (s *service) mode() {
+	at, policy, retries := s.restartPolicy()
+	serves := len(s.listens) > 0 || s.HealthCheck != nil || s.pod.HostNetwork ||
+		s.awaited(types.ServiceConditionStarted) || s.awaited(types.ServiceConditionHealthy)
+	switch mode := cmp.Or(s.Deploy.Mode, "replicated"); {
+	case mode == "replicated-job", mode == "replicated" && s.awaited(types.ServiceConditionCompletedSuccessfully):
+		s.w.kind = job
+	case mode == "replicated" && policy == "no" && !serves:
+		s.w.kind = job
+		at.note("the service has no port and does not restart, so it runs once, as a Job: remove this key if it keeps running")
+	case mode == "replicated":
+		s.w.kind = deployment
+	case mode == "global" && len(s.claims) == 0 && !s.awaited(types.ServiceConditionCompletedSuccessfully):
+		s.w.kind = daemonSet
+	default:
+		s.at("deploy", "mode").refuse("Holt cannot run the service as %s: use replicated, replicated-job, or global without volumes", mode)
+	}
+	if s.w.kind == job {
+		s.pod.RestartPolicy, s.w.retries = corev1.RestartPolicyNever, retries
+	} else if policy == "no" || policy == "on-failure" {
+		at.note("the container restarts whenever it ends: for a task that runs once, write deploy.mode: replicated-job")
+	}
+	if n := cmp.Or(s.Scale, s.Deploy.Replicas); n != nil && s.w.kind == daemonSet {
+		s.at("deploy", "mode").note("each node runs one pod, whatever replicas says")
+	} else if n != nil {
+		s.w.replicas = new(count(uint64(*n)))
+	}
+}
+
+func (s *service) awaited(condition string) bool {
+	return slices.ContainsFunc(s.t.services, func(other *service) bool { return other.DependsOn[s.Name].Condition == condition })
+}
+
+// restartPolicy unites restart and deploy.restart_policy.
+func (s *service) restartPolicy() (at key, policy string, retries int32) {
+	at = s.at("restart")
+	policy, limit, _ := strings.Cut(s.Restart, ":")
+	attempts, err := strconv.ParseUint(cmp.Or(limit, "0"), 10, 31)
+	if p := s.Deploy.RestartPolicy; p != nil {
+		at, policy, attempts = s.at("deploy", "restart_policy"), cmp.Or(p.Condition, "any"), valueOf(p.MaxAttempts)
+	}
+	switch {
+	case policy == "":
+		return at, "", 0
+	case policy == "no", policy == "none":
+		return at, "no", 0
+	case err != nil, !slices.Contains([]string{"always", "any", "unless-stopped", "on-failure"}, policy):
+		at.refuse(`the policy is unknown: write "no", always, unless-stopped or on-failure`)
+	case attempts > 0:
+		return at, "on-failure", count(attempts)
+	}
+	return at, policy, usualRetries
+}
+
+// strategy lets a service roll, unless two of its pods would share a volume or a node's ports.
+func (s *service) strategy() {
+	update, at := valueOf(s.Deploy.UpdateConfig), s.at("deploy", "update_config")
+	s.w.minReady = seconds(&update.Delay, 0)
+	if wait := s.w.minReady + seconds(valueOf(s.HealthCheck).StartPeriod, 0); wait > 0 {
+		s.w.deadline = new(usualDeadline + wait)
+	}
+	exclusive := len(s.claims) > 0 && update.Order != "start-first" || s.pod.HostNetwork
+	switch {
+	case s.w.kind == job || exclusive || update.Order == "stop-first":
+		if update.Parallelism != nil || update.Order == "start-first" {
+			at.note("the service does not roll: its old pods end before its new pods start")
+		}
+	case update.Parallelism == nil:
+		s.w.surge = 1
+	default:
+		s.w.surge = cmp.Or(count(*update.Parallelism), valueOf(s.w.replicas), 1) // 0 means all at once
+	}
+}
+
+// order gives the service the stage after its last dependency.
+func (s *service) order() {
+	if s.w.stage > 0 {
+		return
+	}
+	s.w.stage, s.visiting = 1, true
+	for _, name := range sorted(s.DependsOn) {
+		switch other, at := s.t.byName[name], s.at("depends_on", name); {
+		case other == nil && s.DependsOn[name].Required:
+			at.refuse("no active service has this name: correct it, or select its profile")
+		case other == nil:
+		case other.visiting:
+			at.refuse("the services wait for each other: remove one dependency")
+		default:
+			other.order()
+			s.follow(at, other)
+		}
+	}
+	s.visiting = false
+	s.t.out.workloads = append(s.t.out.workloads, s.w)
+}
+
+func (s *service) follow(at key, other *service) {
+	s.w.stage = max(s.w.stage, other.w.stage+1)
+	dependency := s.DependsOn[other.Name]
+	if dependency.Restart {
+		s.w.restartsWith = append(s.w.restartsWith, other.Name)
+	}
+	if dependency.Condition == types.ServiceConditionHealthy && len(valueOf(other.HealthCheck).Test) < 2 {
+		at.note("%s has no healthcheck, and the HEALTHCHECK of an image does not run: add the check to this file", other.Name)
+	}
+	what := s.Name + " " + s.Image
+	if (strings.Contains(what, "nginx") || strings.Contains(what, "proxy")) && other.w.kind != job && !other.hasFixedAddress() {
+		at.note("each new pod of %s has a new address, and nginx or HAProxy may keep the old one: "+
+			"give %[1]s expose and deploy.endpoint_mode: vip", other.Name)
+	}
+}
+
+func count(n uint64) int32 { return int32(min(n, math.MaxInt32)) }

@@ -1,0 +1,82 @@
+package compose
+
+import (
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+func (s *service) security() {
+	user, group, _ := strings.Cut(s.User, ":")
+	c := corev1.SecurityContext{
+		RunAsUser: numericID(s.at("user"), user), RunAsGroup: numericID(s.at("user"), group),
+		Privileged: unlessZero(s.Privileged), ReadOnlyRootFilesystem: unlessZero(s.ReadOnly),
+		Capabilities: unlessZero(corev1.Capabilities{Add: capabilities(s.CapAdd), Drop: capabilities(s.CapDrop)}),
+	}
+	if !s.Privileged { // as in Docker
+		c.SeccompProfile = &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}
+	}
+	for _, option := range s.SecurityOpt {
+		s.securityOption(&c, option)
+	}
+	var pod corev1.PodSecurityContext
+	for _, group := range s.GroupAdd {
+		if id := numericID(s.at("group_add").item(group), group); id != nil {
+			pod.SupplementalGroups = append(pod.SupplementalGroups, *id)
+		}
+	}
+	for _, name := range sorted(s.Sysctls) {
+		pod.Sysctls = append(pod.Sysctls, corev1.Sysctl{Name: name, Value: s.Sysctls[name]})
+		s.at("sysctls").note("a node rejects the pod unless each sysctl is safe, or is in the agent's --allowed-unsafe-sysctls")
+	}
+	s.container.SecurityContext, s.pod.SecurityContext = &c, unlessZero(pod)
+	s.pod.HostPID, s.pod.HostIPC = s.sharesWithNode("pid", s.Pid), s.sharesWithNode("ipc", s.Ipc)
+	// In a shared process namespace, the sandbox is process 1 and reaps orphans.
+	s.pod.ShareProcessNamespace = unlessZero(valueOf(s.Init) && !s.pod.HostPID)
+}
+
+func (s *service) runsAsNonRoot() bool { return valueOf(s.container.SecurityContext.RunAsUser) != 0 }
+
+func numericID(at key, name string) *int64 {
+	if name == "" {
+		return nil
+	}
+	id, err := strconv.ParseUint(name, 10, 31)
+	if err != nil && name != "root" {
+		at.refuse("a pod takes users and groups only as numbers: write the number that the image's /etc/passwd or /etc/group has for %.80q", name)
+	}
+	return new(int64(id))
+}
+
+func capabilities(names []string) (out []corev1.Capability) {
+	for _, name := range names {
+		out = append(out, corev1.Capability(strings.TrimPrefix(strings.ToUpper(name), "CAP_")))
+	}
+	return out
+}
+
+func (s *service) securityOption(c *corev1.SecurityContext, option string) {
+	at := s.at("security_opt").item(option)
+	switch name, value, _ := strings.Cut(strings.Replace(option, "=", ":", 1), ":"); {
+	case name == "no-new-privileges" && s.Privileged:
+		at.note("ignored: the container is privileged")
+	case name == "no-new-privileges":
+		c.AllowPrivilegeEscalation = new(value == "false")
+	case name == "seccomp" && value == "unconfined":
+		c.SeccompProfile = &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeUnconfined}
+	case name == "apparmor" && value == "unconfined":
+		c.AppArmorProfile = &corev1.AppArmorProfile{Type: corev1.AppArmorProfileTypeUnconfined}
+	case name == "label":
+		at.note("ignored: Holt sets no labels of SELinux")
+	default:
+		at.refuse("Holt translates only no-new-privileges, seccomp:unconfined and apparmor:unconfined: %s", useManifests)
+	}
+}
+
+func (s *service) sharesWithNode(name, mode string) bool {
+	if mode != "" && mode != "host" && mode != "private" && mode != "shareable" {
+		s.at(name).refuse("each service is a pod of its own, and can share this namespace only with the host: %s", useManifests)
+	}
+	return mode == "host"
+}

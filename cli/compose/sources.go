@@ -1,0 +1,193 @@
+package compose
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/format"
+	"github.com/compose-spec/compose-go/v2/schema"
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/tree"
+	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/holt-project/holt/internal/yamlfile"
+)
+
+// sources are the Compose files as they are typed.
+type sources struct {
+	env    types.Mapping
+	main   string
+	files  map[string]*source // by path
+	layers []*source          // a later file overrides an earlier file; files that only extends names are missing
+}
+
+type source struct {
+	path, text string
+	home       string // the folder in which its relative paths begin
+	documents  []*yaml.Node
+	isLayer    bool
+}
+
+// addLayer reads a file with the files that it includes. from is the line that names the file.
+func (r *report) addLayer(from position, path, home string) *source {
+	s := r.read(from, path, home)
+	if s == nil || s.isLayer {
+		return s
+	}
+	s.isLayer = true
+	for _, document := range s.documents {
+		r.checkSpelling(s, document, "")
+		for _, include := range items(child(document, "include")) {
+			r.include(s, include)
+		}
+	}
+	r.layers = append(r.layers, s)
+	return s
+}
+
+func (r *report) include(s *source, include *yaml.Node) {
+	home := r.pathIn(s, child(include, "project_directory"))
+	for _, name := range items(cmp.Or(child(include, "path"), include)) {
+		if path := r.localFile(s, name); path != "" {
+			home = cmp.Or(home, filepath.Dir(path))
+			r.addLayer(position{s.path, name.Line}, path, home)
+		}
+	}
+}
+
+// read parses a file, and the files that its services extend. It returns nil after a refusal.
+func (r *report) read(from position, path, home string) *source {
+	if s := r.files[path]; s != nil {
+		return s
+	}
+	text, err := readText(path)
+	if err != nil {
+		r.unreadable(from, path, err)
+		return nil
+	}
+	s := &source{path: path, text: text, home: home}
+	if s.documents, err = parseYAML(text); err != nil {
+		line, reason := cutLine(yamlfile.Explain(err).Error())
+		r.refuseAt(position{path, line}, "%s", reason)
+		return nil
+	}
+	r.files[path] = s
+	for _, document := range s.documents {
+		for _, service := range entries(child(document, "services")) {
+			name := child(child(service.value, "extends"), "file")
+			if base := r.localFile(s, name); base != "" {
+				r.read(position{s.path, name.Line}, base, filepath.Dir(base))
+			}
+		}
+	}
+	return s
+}
+
+func parseYAML(text string) (documents []*yaml.Node, err error) {
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var document yaml.Node
+		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
+			return documents, nil
+		} else if err != nil {
+			return nil, err
+		}
+		// Decoding refuses anchors that contain themselves or multiply, so later walks of the nodes end.
+		if err := document.Decode(new(any)); err != nil {
+			return nil, err
+		}
+		documents = append(documents, document.Content[0])
+	}
+}
+
+// localFile is pathIn, but refuses a URL.
+func (r *report) localFile(s *source, name *yaml.Node) string {
+	if isRemote(r.text(name)) {
+		r.refuseAt(position{s.path, name.Line}, "Holt reads no remote Compose files: download the file, and name its path")
+		return ""
+	}
+	return r.pathIn(s, name)
+}
+
+func isRemote(path string) bool {
+	return strings.Contains(path, "://") || strings.HasPrefix(path, "git@") || strings.HasPrefix(path, "github.com/")
+}
+
+// pathIn returns the path that a node of a file names, or "" if that is not known.
+func (all *sources) pathIn(s *source, name *yaml.Node) string {
+	if path := all.text(name); path != "" {
+		return inFolder(s.home, path)[0]
+	}
+	return ""
+}
+
+// text interpolates a scalar. It returns "" if a variable is missing, which the .env of an included project may still set.
+func (all *sources) text(n *yaml.Node) string {
+	if n == nil {
+		return ""
+	}
+	const missing = "\x00"
+	text, err := template.SubstituteWithOptions(n.Value, all.env.Resolve, template.WithoutLogging,
+		template.WithReplacementFunction(func(s string, m template.Mapping, c *template.Config) (string, error) {
+			value, applied, err := template.DefaultReplacementAppliedFunc(s, m, c)
+			if !applied {
+				value = missing
+			}
+			return value, err
+		}))
+	if err != nil || strings.Contains(text, missing) {
+		return ""
+	}
+	return text
+}
+
+// checkSpelling refuses all unknown keys and malformed short forms. compose-go stops at the first, and names no line.
+func (r *report) checkSpelling(s *source, n *yaml.Node, pattern tree.Path) {
+	if n.Kind == yaml.SequenceNode {
+		for _, item := range items(n) {
+			r.checkShortForm(s, item, pattern)
+			r.checkSpelling(s, item, pattern.Next(tree.PathMatchList))
+		}
+	}
+	for _, e := range entries(n) {
+		if next := schemaKey(pattern, e.key.Value); next != "" {
+			r.checkSpelling(s, e.value, next)
+		} else if hasKeys(pattern) && !strings.HasPrefix(e.key.Value, "x-") {
+			r.refuseAt(position{s.path, e.key.Line}, "Compose has no key %.80q here: check its spelling and its indentation", e.key.Value)
+		}
+	}
+}
+
+func (r *report) checkShortForm(s *source, item *yaml.Node, list tree.Path) {
+	text, at := r.text(item), position{s.path, item.Line}
+	switch {
+	case text == "":
+	case list == "services.*.ports":
+		if _, err := types.ParsePortConfig(text); err != nil {
+			r.refuseAt(at, `%v: write a port as "8080:80" or "53:53/udp"`, err)
+		}
+	case list == "services.*.volumes":
+		if _, err := format.ParseVolume(text); err != nil {
+			r.refuseAt(at, "%v: write a volume as SOURCE:/TARGET or SOURCE:/TARGET:ro", err)
+		}
+	}
+}
+
+// schemaKey returns the schema's pattern for a key of a mapping, or "".
+func schemaKey(parent tree.Path, name string) tree.Path {
+	for _, next := range []tree.Path{parent.Next(name), parent.Next(tree.PathMatchAll)} {
+		if _, ok := slices.BinarySearch(schema.AttributePaths(), next); ok {
+			return next
+		}
+	}
+	return ""
+}
+
+// hasKeys reports whether the schema lists the keys of a mapping.
+func hasKeys(pattern tree.Path) bool {
+	return pattern == "" || slices.ContainsFunc(schema.AttributePaths(), func(p tree.Path) bool { return p.Parent() == pattern })
+}

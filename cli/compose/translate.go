@@ -1,0 +1,122 @@
+package compose
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/tree"
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// translation is the state of one project's translation. It goes on after a refusal, to find the other refusals.
+type translation struct {
+	*report
+	in        *types.Project
+	out       *Project
+	rules     map[tree.Path]rule
+	services  []*service          // in the order of their names
+	byName    map[string]*service // by the name in the file
+	origins   map[string]string   // the meaning of each object, by kind and name
+	published map[string]string   // the service and target of each published port
+	hosts     map[string]string   // the service of each site
+}
+
+// service is one service while it is translated.
+type service struct {
+	types.ServiceConfig
+	key
+	t         *translation
+	w         *workload
+	pod       *corev1.PodSpec
+	container *corev1.Container
+	sitePort  int32
+	listens   []corev1.ServicePort // all known ports of the container, the likeliest first
+	public    []corev1.ServicePort
+	claims    []string
+	texts     []text
+	visiting  bool
+}
+
+func translate(r *report, in *types.Project, model map[string]any) *Project {
+	t := &translation{report: r, in: in, out: &Project{Namespace: label(in.Name)}, rules: rulesByKey(),
+		byName: map[string]*service{}, origins: map[string]string{}, published: map[string]string{}, hosts: map[string]string{}}
+	t.checkProject(model)
+	for _, name := range sorted(in.Services) {
+		t.addService(in.Services[name])
+	}
+	// Each step reads what earlier steps have found out, also about other services.
+	for _, step := range []func(*service){
+		(*service).image, (*service).process, (*service).environment, (*service).annotations, (*service).security, (*service).resources,
+		(*service).resolver, (*service).placement, (*service).mounts, (*service).site, (*service).ports, (*service).networkMode,
+		(*service).mode, (*service).strategy, (*service).health, (*service).lifecycle, (*service).order,
+		(*service).ownName, (*service).aliases, (*service).policy,
+	} {
+		for _, s := range t.services {
+			step(s)
+		}
+	}
+	t.networks()
+	t.keepTogether()
+	return t.out
+}
+
+func (t *translation) checkProject(model map[string]any) {
+	if strings.HasPrefix(t.out.Namespace, "kube-") {
+		t.top("name").refuse("namespaces that begin with kube- are the cluster's own: choose another name than %s", t.in.Name)
+	}
+	if len(t.in.Services) == 0 {
+		t.top("services").refuse("no service is active: add a service, or select a profile with --profile")
+	}
+	known := t.in.AllServices().GetProfiles()
+	for _, profile := range t.in.Profiles {
+		if profile != "*" && !slices.Contains(known, profile) {
+			t.top("services").refuse("no service has the profile %q: check its spelling", profile)
+		}
+	}
+	for name := range t.in.DisabledServices {
+		t.top("services", name, "profiles").note("the service is left out, because no --profile selects it")
+	}
+	used := t.in.WithoutUnnecessaryResources()
+	for section, names := range map[string][]string{"services": sorted(used.Services), "networks": sorted(used.Networks),
+		"volumes": sorted(used.Volumes), "secrets": sorted(used.Secrets), "configs": sorted(used.Configs)} {
+		all, _ := model[section].(map[string]any)
+		maps.DeleteFunc(all, func(name string, _ any) bool {
+			unused := !slices.Contains(names, name)
+			if unused && section != "services" && name != "default" {
+				t.top(section, name).note("ignored: no active service uses it")
+			}
+			return unused
+		})
+	}
+	t.checkKeys(t.top(), "", model)
+}
+
+func (t *translation) addService(config types.ServiceConfig) {
+	w := &workload{service: config.Name, name: label(config.Name)}
+	w.template.Labels = w.selector()
+	w.template.Spec = corev1.PodSpec{Containers: []corev1.Container{{Name: w.name}},
+		EnableServiceLinks: new(false), AutomountServiceAccountToken: new(false)}
+	s := &service{ServiceConfig: config, key: t.top("services", config.Name), t: t, w: w,
+		pod: &w.template.Spec, container: &w.template.Spec.Containers[0]}
+	s.Deploy = new(valueOf(s.Deploy))
+	t.services, t.byName[s.Name] = append(t.services, s), s
+}
+
+// add puts an object into stage 0, once for each origin. It refuses a name that two origins need.
+func (t *translation) add(k key, origin string, o object) {
+	id := o.GetObjectKind().GroupVersionKind().Kind + " " + o.GetName()
+	if first, taken := t.origins[id]; !taken {
+		t.origins[id], t.out.objects = origin, append(t.out.objects, o)
+	} else if first != origin {
+		k.refuse("%s and %s both need the %s: rename one of them", first, origin, id)
+	}
+}
+
+func valueOf[T any](p *T) (value T) {
+	if p != nil {
+		value = *p
+	}
+	return value
+}

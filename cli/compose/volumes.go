@@ -1,0 +1,175 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/util/validation"
+)
+
+const claimKind = "PersistentVolumeClaim"
+
+// databaseFolders are empty in the usual images, so their volumes need no note about the image's files.
+const databaseFolders = "/var/lib/postgresql /var/lib/postgresql/data /var/lib/mysql /data/db"
+
+func (s *service) mounts() {
+	for _, v := range s.Volumes {
+		switch at := s.at("volumes").item(v.Target); {
+		case v.Type == types.VolumeTypeBind:
+			s.bind(at, v)
+		case v.Type == types.VolumeTypeVolume && v.Source == "":
+			s.anonymousVolume(at, v)
+		case v.Type == types.VolumeTypeVolume:
+			s.namedVolume(at, v)
+		case v.Type == types.VolumeTypeTmpfs:
+			s.mount(at, memory(valueOf(v.Tmpfs).Size), corev1.VolumeMount{MountPath: v.Target, ReadOnly: v.ReadOnly})
+		case v.Type == types.VolumeTypeImage:
+			s.mount(at, corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: v.Source}},
+				corev1.VolumeMount{MountPath: v.Target, SubPath: valueOf(v.Image).SubPath, ReadOnly: true})
+		default:
+			at.refuse("pods have no mounts of the type %s: use a named volume", v.Type)
+		}
+	}
+	for _, text := range s.Tmpfs {
+		s.tmpfs(s.at("tmpfs").item(text), text)
+	}
+	if s.ShmSize > 0 {
+		s.mount(s.at("shm_size"), memory(s.ShmSize), corev1.VolumeMount{MountPath: "/dev/shm"})
+	}
+	for _, use := range s.fileUses() {
+		s.mountFile(use)
+	}
+}
+
+// mount adds a mount, and its volume unless the pod has that volume.
+func (s *service) mount(at key, source corev1.VolumeSource, m corev1.VolumeMount) {
+	switch {
+	case !path.IsAbs(m.MountPath) || m.MountPath == "/":
+		at.refuse("%.200q is not a path below the container's root: write a target such as /data", m.MountPath)
+	case path.IsAbs(m.SubPath) || slices.Contains(strings.Split(m.SubPath, "/"), ".."):
+		at.refuse("the subpath leaves the volume: write a relative path within it")
+	case slices.ContainsFunc(s.container.VolumeMounts, func(other corev1.VolumeMount) bool { return other.MountPath == m.MountPath }):
+		at.refuse("%s is mounted twice: remove one mount", m.MountPath)
+	}
+	i := slices.IndexFunc(s.pod.Volumes, func(v corev1.Volume) bool { return reflect.DeepEqual(v.VolumeSource, source) })
+	if i < 0 || source.EmptyDir != nil {
+		i = len(s.pod.Volumes)
+		s.pod.Volumes = append(s.pod.Volumes, corev1.Volume{Name: join(label(path.Base(m.MountPath)), fmt.Sprint(i)), VolumeSource: source})
+	}
+	m.Name = s.pod.Volumes[i].Name
+	s.container.VolumeMounts = append(s.container.VolumeMounts, m)
+}
+
+func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
+	config, ok := s.t.in.Volumes[v.Source]
+	if !ok {
+		at.refuse("the volume %s is not defined: add it to the top-level volumes, or write ./%[1]s for a folder", v.Source)
+		return
+	}
+	top, name := s.t.top("volumes", v.Source), config.Name
+	if config.Driver != "" && config.Driver != "local" {
+		top.at("driver").refuse("nodes do not have Docker's drivers: name a storage class, as in %s: {class: sized}", extension)
+	}
+	if config.External {
+		s.mountClaim(at, externalName(name), v)
+		top.note("the namespace must have the claim %s, which is used as it is", externalName(name))
+		return
+	}
+	if name == s.t.in.Name+"_"+v.Source { // compose-go's default
+		name = v.Source
+	}
+	s.t.addClaim(top, "the volume "+config.Name, label(name), config.Extensions)
+	s.mountClaim(at, label(name), v)
+	s.noteEmpty(at, v)
+}
+
+// anonymousVolume becomes a claim, because Compose keeps its data across updates.
+// Inside a mounted folder, such a volume usually exists to show the image's files.
+func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
+	if path.Base(v.Target) == "node_modules" || slices.ContainsFunc(s.Volumes, func(outer types.ServiceVolumeConfig) bool {
+		return outer.Type == types.VolumeTypeBind && isBelow(v.Target, outer.Target)
+	}) {
+		at.note("%s keeps the image's files, and changes end with the container: name the volume if it holds data", v.Target)
+		return
+	}
+	name := label(s.w.name + v.Target)
+	s.t.addClaim(at, "the volume "+v.Target+" of "+s.Name, name, nil)
+	s.mountClaim(at, name, v)
+	s.noteEmpty(at, v)
+	if s.GetScale() > 1 {
+		at.refuse("replicas cannot have a volume each: name the volume to share it, or use tmpfs")
+	}
+}
+
+func isBelow(inner, outer string) bool { return strings.HasPrefix(inner, outer+"/") }
+
+func (s *service) noteEmpty(at key, v types.ServiceVolumeConfig) {
+	switch {
+	case valueOf(v.Volume).NoCopy:
+	case s.runsAsNonRoot():
+		at.note("a new volume at %s is empty and writable, but root owns it: give the program a subfolder if it must own its folder", v.Target)
+	case !slices.Contains(strings.Fields(databaseFolders), v.Target):
+		at.note("a new volume does not get the image's files and owner of %s: copy them at the start, or add :nocopy to accept this", v.Target)
+	}
+}
+
+func (t *translation) addClaim(at key, origin, name string, extensions types.Extensions) {
+	given := settings(at.at(extension), extensions, "size", "class")
+	size, err := resource.ParseQuantity(cmp.Or(given["size"], "1Gi"))
+	if err != nil || size.AsApproximateFloat64() < 1e6 {
+		at.at(extension, "size").refuse("the size is not valid: write one such as 500Mi or 10Gi")
+	}
+	t.add(at, origin, named(&corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{
+		AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}, StorageClassName: unlessZero(given["class"]),
+		Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: size}},
+	}}, "v1", claimKind, name))
+}
+
+func (s *service) mountClaim(at key, name string, v types.ServiceVolumeConfig) {
+	s.claims = append(s.claims, name)
+	s.mount(at, corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name}},
+		corev1.VolumeMount{MountPath: v.Target, ReadOnly: v.ReadOnly, SubPath: valueOf(v.Volume).Subpath})
+}
+
+// externalName changes the name of an existing object only if no object can have it.
+func externalName(name string) string {
+	if len(validation.IsDNS1123Subdomain(name)) == 0 {
+		return name
+	}
+	return label(name)
+}
+
+func (s *service) tmpfs(at key, text string) {
+	target, options, _ := strings.Cut(text, ":")
+	m := corev1.VolumeMount{MountPath: path.Clean(target)}
+	var size types.UnitBytes
+	for option := range strings.SplitSeq(options, ",") {
+		switch name, value, _ := strings.Cut(option, "="); name {
+		case "", "rw", "exec":
+		case "ro":
+			m.ReadOnly = true
+		case "size":
+			if size.DecodeMapstructure(value) != nil {
+				at.refuse("the size is not valid: write one such as size=64m")
+			}
+		default:
+			at.note("only the options size and ro count: a tmpfs has the mode 1777")
+		}
+	}
+	s.mount(at, memory(size), m)
+}
+
+func memory(size types.UnitBytes) corev1.VolumeSource {
+	dir := &corev1.EmptyDirVolumeSource{Medium: corev1.StorageMediumMemory}
+	if size > 0 {
+		dir.SizeLimit = resource.NewQuantity(int64(size), resource.BinarySI)
+	}
+	return corev1.VolumeSource{EmptyDir: dir}
+}

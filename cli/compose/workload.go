@@ -1,0 +1,87 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+)
+
+const (
+	deployment = "Deployment"
+	daemonSet  = "DaemonSet"
+	job        = "Job"
+
+	// dependenciesAnnotation changes with the dependencies that have restart: true.
+	dependenciesAnnotation = "holt.dev/dependencies"
+)
+
+// workload is a translated service, which still lacks its image and the names of its Secrets.
+type workload struct {
+	service, name, kind string
+	stage               int
+	template            corev1.PodTemplateSpec
+	annotations         map[string]string
+	builtBy             string   // the service whose Build makes the image
+	restartsWith        []string // services
+	replicas, deadline  *int32
+	surge               int32 // the pods that start before old pods end; 0 means that the workload does not roll
+	minReady, retries   int32
+}
+
+func (w *workload) selector() map[string]string { return map[string]string{ServiceLabel: w.name} }
+
+// complete returns the final template. versions has the hashes of the dependencies' templates.
+func (w *workload) complete(images, secrets, versions map[string]string) (corev1.PodTemplateSpec, error) {
+	template := *w.template.DeepCopy()
+	c := &template.Spec.Containers[0]
+	if c.Image = cmp.Or(images[w.builtBy], images[w.service], c.Image); c.Image == "" {
+		return template, fmt.Errorf("the service %s has no image: build it first", w.service)
+	}
+	for _, e := range c.Env {
+		if e.ValueFrom != nil {
+			e.ValueFrom.SecretKeyRef.Name = secrets[e.ValueFrom.SecretKeyRef.Name]
+		}
+	}
+	for _, v := range template.Spec.Volumes {
+		if v.Secret != nil {
+			v.Secret.SecretName = cmp.Or(secrets[v.Secret.SecretName], v.Secret.SecretName)
+		}
+	}
+	var followed []string
+	for _, name := range w.restartsWith {
+		followed = append(followed, versions[name])
+	}
+	if followed != nil {
+		metav1.SetMetaDataAnnotation(&template.ObjectMeta, dependenciesAnnotation, hash(nil, followed))
+	}
+	return template, nil
+}
+
+func (w *workload) object(template corev1.PodTemplateSpec) object {
+	meta := metav1.ObjectMeta{Labels: w.selector(), Annotations: w.annotations}
+	selector := &metav1.LabelSelector{MatchLabels: w.selector()}
+	surge, zero := new(intstr.FromInt32(w.surge)), new(intstr.FromInt32(0))
+	switch w.kind {
+	case job:
+		spec := batchv1.JobSpec{Template: template, BackoffLimit: &w.retries, Completions: w.replicas, Parallelism: w.replicas}
+		return named(&batchv1.Job{ObjectMeta: meta, Spec: spec}, "batch/v1", job, join(w.name, hash(nil, spec)))
+	case daemonSet:
+		spec := appsv1.DaemonSetSpec{Template: template, Selector: selector, MinReadySeconds: w.minReady}
+		if w.surge > 0 {
+			spec.UpdateStrategy.RollingUpdate = &appsv1.RollingUpdateDaemonSet{MaxSurge: surge, MaxUnavailable: zero}
+		}
+		return named(&appsv1.DaemonSet{ObjectMeta: meta, Spec: spec}, "apps/v1", daemonSet, w.name)
+	}
+	spec := appsv1.DeploymentSpec{Template: template, Selector: selector, MinReadySeconds: w.minReady, Replicas: w.replicas,
+		ProgressDeadlineSeconds: w.deadline, Strategy: appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType}}
+	if w.surge > 0 {
+		spec.Strategy = appsv1.DeploymentStrategy{Type: appsv1.RollingUpdateDeploymentStrategyType,
+			RollingUpdate: &appsv1.RollingUpdateDeployment{MaxSurge: surge, MaxUnavailable: zero}}
+	}
+	return named(&appsv1.Deployment{ObjectMeta: meta, Spec: spec}, "apps/v1", deployment, w.name)
+}
