@@ -20,13 +20,16 @@ const mountedRoot = "content"
 // bind translates a mounted path of the user's machine.
 func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 	relative, err := filepath.Rel(s.t.in.WorkingDir, v.Source)
-	typed := at.find().node
-	inProject := err == nil && (filepath.IsLocal(relative) || strings.HasPrefix(s.t.text(cmp.Or(child(typed, "source"), typed)), "."))
+	node := at.find().node
+	typed, _, _ := strings.Cut(s.t.text(cmp.Or(child(node, "source"), node)), ":")
+	inProject := err == nil && (filepath.IsLocal(relative) || strings.HasPrefix(typed, "."))
 	switch base := filepath.Base(v.Source); {
 	case base == "docker.sock", base == "podman.sock":
 		at.refuse("nodes do not run Docker, so they have no %s: remove the service, and use %s for routing or holt console for management", base, extension)
 	case v.Source == "/etc/localtime", v.Source == "/etc/timezone":
 		at.note("ignored: the container keeps its image's time zone, unless you set the variable TZ")
+	case strings.HasPrefix(typed, "~/") && !strings.Contains(typed, ".") && !v.ReadOnly && hasNoFiles(v.Source):
+		s.bindClaim(at, v, path.Clean(typed))
 	case !inProject:
 		at.refuse("%s is a path of one machine, and the pod may run on any node: use a named volume, or a path that begins with ./", v.Source)
 	default:
@@ -34,10 +37,15 @@ func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 	}
 }
 
+func hasNoFiles(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0
+}
+
 func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative string) {
 	if _, err := os.Lstat(v.Source); errors.Is(err, fs.ErrNotExist) {
 		looksLikeFile := path.Ext(v.Target) != "" && path.Ext(relative) != ""
-		if looksLikeFile || !bool(valueOf(v.Bind).CreateHostPath) || !s.t.isWritten(v.Source) {
+		if looksLikeFile || v.Bind != nil && !bool(v.Bind.CreateHostPath) || !s.t.isWritten(v.Source) {
 			at.refuse("%s does not exist: create it, or correct the path", relative)
 		}
 		s.bindClaim(at, v, relative)
@@ -69,7 +77,7 @@ func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string
 		}
 	}
 	name := label(relative)
-	at.note("%s has no files, so it becomes the claim %s: a volume of that name keeps the data in use after the folder gets files", relative, name)
+	at.note("%s has no files, so it becomes the claim %s: make it a volume of that name, or later files in the folder replace the claim", relative, name)
 	s.t.addClaim(at, "the folder "+relative, name, nil)
 	s.mountClaim(at, name, v)
 }

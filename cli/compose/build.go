@@ -98,7 +98,7 @@ func (s *service) dockerfile() string {
 	if found := existing(s.Build.Context, names...); len(found) > 0 {
 		return found[0]
 	}
-	s.at("build", "dockerfile").refuse("the folder %s has no %s: add the file, or correct the path", s.t.relative(s.Build.Context), names[0])
+	s.at("build", "dockerfile").refuse("%s does not exist: add the file, or correct the path", s.t.relative(inFolder(s.Build.Context, names[0])[0]))
 	return ""
 }
 

@@ -27,14 +27,14 @@ func settings(k key, extensions types.Extensions, names ...string) map[string]st
 	fields, ok := value.(map[string]any)
 	if !ok {
 		if present {
-			k.refuse("it is not a mapping: give it the keys %s", strings.Join(names, " and "))
+			k.refuse("it is not a mapping: give it the keys %s", strings.Join(names, ", "))
 		}
 		return nil
 	}
 	texts := map[string]string{}
 	for name, value := range fields {
 		if !slices.Contains(names, name) {
-			k.at(name).refuse("the key is unknown: use %s", strings.Join(names, " and "))
+			k.at(name).refuse("the key is unknown: use %s", strings.Join(names, ", "))
 		} else if value != nil {
 			texts[name] = fmt.Sprint(value)
 		}

@@ -56,6 +56,9 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	if invalid != nil && len(r.refusals) == 0 {
 		r.explain(invalid)
 	}
+	if in == nil { // a variable that is not set is often the cause
+		r.refusals = append(r.refusals, r.notes...)
+	}
 	if err := cmp.Or(ctx.Err(), r.err()); err != nil {
 		return nil, err
 	}
@@ -98,7 +101,7 @@ func (r *report) search() []string {
 		return inFolder(r.dir, strings.Split(list, cmp.Or(r.env[consts.ComposePathSeparator], string(os.PathListSeparator)))...)
 	}
 	if !Found(r.dir) {
-		r.refuseAt(position{file: r.dir}, "the folder has no compose.yaml or docker-compose.yml: name the file with -f")
+		r.refuseAt(position{file: r.dir}, "%s has no compose.yaml or docker-compose.yml: name the file with -f", r.dir)
 		return nil
 	}
 	var files []string

@@ -66,7 +66,7 @@ func (r *report) lines(messages []message) (lines []string) {
 }
 
 func (r *report) relative(path string) string {
-	if short, err := filepath.Rel(r.dir, path); err == nil && short != "." && len(short) < len(path) {
+	if short, err := filepath.Rel(r.dir, path); err == nil && len(short) < len(path) {
 		return short
 	}
 	return path

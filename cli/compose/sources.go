@@ -157,7 +157,11 @@ func (r *report) checkSpelling(s *source, n *yaml.Node, pattern tree.Path) {
 		if next := schemaKey(pattern, e.key.Value); next != "" {
 			r.checkSpelling(s, e.value, next)
 		} else if hasKeys(pattern) && !strings.HasPrefix(e.key.Value, "x-") {
-			r.refuseAt(position{s.path, e.key.Line}, "Compose has no key %.80q here: check its spelling and its indentation", e.key.Value)
+			advice := "check its spelling and its indentation"
+			if pattern == "" && cmp.Or(child(e.value, "image"), child(e.value, "build")) != nil { // Compose's first format
+				advice = "put the service below the key services"
+			}
+			r.refuseAt(position{s.path, e.key.Line}, "Compose has no key %.80q here: %s", e.key.Value, advice)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func (t *translation) checkProject(model map[string]any) {
 	known := t.in.AllServices().GetProfiles()
 	for _, profile := range t.in.Profiles {
 		if profile != "*" && !slices.Contains(known, profile) {
-			t.top("services").refuse("no service has the profile %q: check its spelling", profile)
+			t.top("services").note("no service has the profile %q: check its spelling", profile)
 		}
 	}
 	for name := range t.in.DisabledServices {

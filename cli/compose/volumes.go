@@ -12,12 +12,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/internal/yamlfile"
 )
 
 const claimKind = "PersistentVolumeClaim"
-
-// databaseFolders are empty in the usual images, so their volumes need no note about the image's files.
-const databaseFolders = "/var/lib/postgresql /var/lib/postgresql/data /var/lib/mysql /data/db"
 
 func (s *service) mounts() {
 	for _, v := range s.Volumes {
@@ -77,6 +76,7 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 	if config.Driver != "" && config.Driver != "local" {
 		top.at("driver").refuse("nodes do not have Docker's drivers: name a storage class, as in %s: {class: sized}", extension)
 	}
+	given := settings(top.at(extension), config.Extensions, "size", "class", "fill")
 	if config.External {
 		s.mountClaim(at, externalName(name), v)
 		top.note("the namespace must have the claim %s, which is used as it is", externalName(name))
@@ -85,9 +85,16 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 	if name == s.t.in.Name+"_"+v.Source { // compose-go's default
 		name = v.Source
 	}
-	s.t.addClaim(top, "the volume "+config.Name, label(name), config.Extensions)
+	s.t.addClaim(top, "the volume "+config.Name, label(name), given)
 	s.mountClaim(at, label(name), v)
-	s.noteEmpty(at, v)
+	switch fill, ok := yamlfile.Bool(cmp.Or(given["fill"], "false")); {
+	case !ok:
+		top.at(extension, "fill").refuse("the value is not valid: write true or false")
+	case fill && !valueOf(v.Volume).NoCopy:
+		s.fill(s.container.VolumeMounts[len(s.container.VolumeMounts)-1])
+	default:
+		s.noteEmpty(at, v)
+	}
 }
 
 // anonymousVolume becomes a claim, because Compose keeps its data across updates.
@@ -110,18 +117,7 @@ func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 
 func isBelow(inner, outer string) bool { return strings.HasPrefix(inner, outer+"/") }
 
-func (s *service) noteEmpty(at key, v types.ServiceVolumeConfig) {
-	switch {
-	case valueOf(v.Volume).NoCopy:
-	case s.runsAsNonRoot():
-		at.note("a new volume at %s is empty and writable, but root owns it: give the program a subfolder if it must own its folder", v.Target)
-	case !slices.Contains(strings.Fields(databaseFolders), v.Target):
-		at.note("a new volume does not get the image's files and owner of %s: copy them at the start, or add :nocopy to accept this", v.Target)
-	}
-}
-
-func (t *translation) addClaim(at key, origin, name string, extensions types.Extensions) {
-	given := settings(at.at(extension), extensions, "size", "class")
+func (t *translation) addClaim(at key, origin, name string, given map[string]string) {
 	size, err := resource.ParseQuantity(cmp.Or(given["size"], "1Gi"))
 	if err != nil || size.AsApproximateFloat64() < 1e6 {
 		at.at(extension, "size").refuse("the size is not valid: write one such as 500Mi or 10Gi")

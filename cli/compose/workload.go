@@ -42,6 +42,9 @@ func (w *workload) complete(images, secrets, versions map[string]string) (corev1
 	if c.Image = cmp.Or(images[w.builtBy], images[w.service], c.Image); c.Image == "" {
 		return template, fmt.Errorf("the service %s has no image: build it first", w.service)
 	}
+	for i := range template.Spec.InitContainers {
+		template.Spec.InitContainers[i].Image = c.Image
+	}
 	for _, e := range c.Env {
 		if e.ValueFrom != nil {
 			e.ValueFrom.SecretKeyRef.Name = secrets[e.ValueFrom.SecretKeyRef.Name]
