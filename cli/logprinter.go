@@ -6,10 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
-	"unicode"
 
+	"github.com/holt-project/holt/internal/terminal"
 	"github.com/holt-project/holt/server/history/logs"
 )
 
@@ -28,7 +27,7 @@ func (p *logPrinter) copy(body io.Reader) error {
 			return fmt.Errorf("the log broke off: %w; run the command again", err)
 		}
 		if batch.Failed {
-			return errors.New(plainLogText(strings.Join(batch.Notes, "; ")))
+			return errors.New(terminal.Plain(strings.Join(batch.Notes, "; ")))
 		}
 		for _, line := range batch.Lines {
 			p.print(line, batch.Several)
@@ -37,7 +36,7 @@ func (p *logPrinter) copy(body io.Reader) error {
 			return err
 		}
 		for _, note := range batch.Notes {
-			fmt.Fprintln(p.notes, "note:", plainLogText(note))
+			fmt.Fprintln(p.notes, "note:", terminal.Plain(note))
 		}
 	}
 }
@@ -49,25 +48,13 @@ func (p *logPrinter) print(line logs.Line, prefix bool) {
 		fmt.Fprintln(p.out)
 	}
 	if prefix && !continues {
-		fmt.Fprintf(p.out, "[%s] ", plainLogText(line.Pod+"/"+line.Container))
+		fmt.Fprintf(p.out, "[%s] ", terminal.Plain(line.Pod+"/"+line.Container))
 	}
 	if p.timestamps && !continues {
 		fmt.Fprint(p.out, line.Time.UTC().Format("2006-01-02T15:04:05.000000000Z "))
 	}
-	fmt.Fprint(p.out, plainLogText(strings.TrimSuffix(line.Text, "\r")))
+	fmt.Fprint(p.out, terminal.Plain(strings.TrimSuffix(line.Text, "\r")))
 	if p.previous = line; !line.Partial {
 		fmt.Fprintln(p.out)
 	}
-}
-
-var colourCodes = regexp.MustCompile("\x1b\\[[0-9;]*m")
-
-// plainLogText drops colours and replaces other control characters, so that a pod cannot command the terminal.
-func plainLogText(text string) string {
-	return strings.Map(func(r rune) rune {
-		if r != '\t' && unicode.IsControl(r) {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, colourCodes.ReplaceAllString(text, ""))
 }
