@@ -32,8 +32,16 @@ func Read(paths []string, recursive bool, stdin io.Reader, limit int64) ([]json.
 	return r.objects, nil
 }
 
+// ReadTree is like Read for one file or folder, with the folders in it. It skips names that begin with a dot, and may find no object.
+func ReadTree(path string, limit int64) ([]json.RawMessage, error) {
+	r := &reader{recursive: true, noHidden: true, stdin: strings.NewReader(""), left: limit}
+	err := r.path(path)
+	return r.objects, err
+}
+
 type reader struct {
 	recursive bool
+	noHidden  bool
 	stdin     io.Reader
 	left      int64
 	objects   []json.RawMessage
@@ -53,6 +61,9 @@ func (r *reader) path(path string) error {
 	}
 	entries, err := os.ReadDir(path)
 	for _, e := range entries {
+		if r.noHidden && strings.HasPrefix(e.Name(), ".") {
+			continue
+		}
 		manifest := !e.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(e.Name()))
 		if err == nil && (manifest || e.IsDir() && r.recursive) {
 			err = r.path(filepath.Join(path, e.Name()))
