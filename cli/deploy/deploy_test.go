@@ -1,0 +1,129 @@
+package deploy_test
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/holt-project/holt/cli/deploy"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server/plan"
+)
+
+const note = "{apiVersion: v1, kind: ConfigMap, metadata: {name: note, namespace: a}}"
+
+// enterProjects changes to a folder of projects, on a machine without an engine.
+func enterProjects(t *testing.T) {
+	files := fstest.MapFS{}
+	for name, text := range map[string]string{
+		"shop/compose.yaml":   `services: {web: {build: ., platform: "${PLATFORM:-}"}}`,
+		"shop/Dockerfile":     "FROM scratch",
+		"arm.env":             "PLATFORM=linux/arm64",
+		"notes/deep/a.yaml":   note,
+		"notes/.github/a.yml": "on: push",
+		"twice/a.yaml":        note,
+		"twice/b.yaml":        note,
+		"empty/README":        "",
+		"number.yaml":         "{apiVersion: v1, kind: ConfigMap, metadata: {name: a, labels: {version: 1}}}",
+		"nameless.yaml":       "{apiVersion: v1, kind: ConfigMap}",
+		"unknown.yaml":        "{apiVersion: v1, kind: Thing, metadata: {name: a}}",
+	} {
+		files[name] = &fstest.MapFile{Data: []byte("# a test\n" + text)}
+	}
+	t.Chdir(t.TempDir())
+	t.Setenv("PATH", "")
+	testkit.Must(t, os.CopyFS(".", files))
+}
+
+func TestPrintNeedsNoClusterAndNoEngine(t *testing.T) {
+	enterProjects(t)
+	for path, want := range map[string]string{"shop": "image: holt.local/shop/web:latest", "shop/compose.yaml": "namespace: shop", "notes": "name: note"} {
+		p, err := deploy.Load(t.Context(), deploy.Source{Path: path})
+		testkit.Must(t, err)
+		var out strings.Builder
+		if err := p.Print(&out); err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("%s lacks %q: %v\n%s", path, want, err, &out)
+		}
+	}
+}
+
+// emptyCluster fails the test at any write. It copies the requests for plans to planned.
+func emptyCluster(t *testing.T, platforms string, planned *os.File) *client.Client {
+	kinds := map[string]string{"/api/v1": "Secret ConfigMap Service Namespace", "/apis/apps/v1": "Deployment", "/apis/networking.k8s.io/v1": "NetworkPolicy"}
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Docker-Distribution-Api-Version", "registry/2.0")
+		switch path := r.URL.Path; {
+		case path == plan.Path:
+			_, _ = io.Copy(planned, r.Body)
+			fmt.Fprint(w, "{}")
+		case r.Method != http.MethodGet:
+			t.Errorf("%s %s before the yes", r.Method, path)
+		case path == "/v2/_holt/platforms":
+			fmt.Fprintf(w, `{"platforms": [%s]}`, platforms)
+		case kinds[path] != "":
+			var all []string
+			for kind := range strings.FieldsSeq(kinds[path]) {
+				all = append(all, fmt.Sprintf(`{"name": %q, "kind": %[1]q, "namespaced": %t}`, kind, kind != "Namespace"))
+			}
+			fmt.Fprintf(w, `{"resources": [%s]}`, strings.Join(all, ","))
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	api, err := client.New([]string{server.URL}, &tls.Config{RootCAs: server.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}, "test")
+	testkit.Must(t, err)
+	return api
+}
+
+func TestBeforeTheYes(t *testing.T) {
+	enterProjects(t)
+	const both = `"linux/arm64", "linux/amd64"`
+	arm := deploy.Source{Path: "shop", EnvFiles: []string{"arm.env"}}
+	for _, c := range []struct {
+		source      deploy.Source
+		dryRun      bool
+		nodes, want string
+	}{
+		{deploy.Source{Path: "notes"}, false, "", "the user says no"},
+		{deploy.Source{Path: "shop"}, false, "", "no container engine works"},
+		{deploy.Source{Path: "shop"}, true, "", `"image":"holt.local/shop/web:latest"`},
+		{deploy.Source{Path: "shop", Namespace: "b"}, true, "", `"name":"holt-deploy-shop","namespace":"b"`},
+		{deploy.Source{Path: "shop"}, true, both, `"kubernetes.io/arch":"amd64"`},
+		{arm, true, both, `"kubernetes.io/arch":"arm64"`},
+		{arm, true, "", "correct or remove its platform"},
+		{deploy.Source{Path: "shop"}, true, " ", "no node to build for"},
+		{deploy.Source{Path: "shop", Files: []string{"a"}}, false, "", "exclude each other"},
+		{deploy.Source{Path: "notes", Namespace: "b"}, false, "", "differs from --namespace"},
+		{deploy.Source{Path: "notes", Name: "A b"}, false, "", "lower-case"},
+		{deploy.Source{Path: "notes", Profiles: []string{"a"}}, false, "", "need a Compose file"},
+		{deploy.Source{Path: "twice"}, false, "", "ConfigMap a/note twice"},
+		{deploy.Source{Path: "empty"}, false, "", "no objects"},
+		{deploy.Source{Path: "missing"}, false, "", "name a compose.yaml"},
+		{deploy.Source{Path: "number.yaml"}, false, "", "put quotes"},
+		{deploy.Source{Path: "nameless.yaml"}, false, "", "no metadata.name"},
+		{deploy.Source{Path: "unknown.yaml"}, false, "", `does not know the kind "Thing"`},
+	} {
+		planned, err := os.Create("planned")
+		testkit.Must(t, err)
+		p, err := deploy.Load(t.Context(), c.source)
+		if err == nil {
+			err = deploy.Run(t.Context(), p, deploy.Options{API: emptyCluster(t, cmp.Or(c.nodes, `"linux/amd64"`), planned), Namespace: "default",
+				DryRun: c.dryRun, Out: io.Discard, Progress: io.Discard, Confirm: func() error { return errors.New("the user says no") }})
+		}
+		request, readErr := os.ReadFile("planned")
+		testkit.Must(t, errors.Join(readErr, planned.Close()))
+		if got := cmp.Or(err, errors.New(string(request))); !strings.Contains(got.Error(), c.want) {
+			t.Errorf("%+v: want %s in: %v", c.source, c.want, got)
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/diagnosis"
+)
+
+// logTimeout bounds the wait for a node that does not answer.
+const logTimeout = 10 * time.Second
+
+// explain prints why a workload is not ready, the log of its newest broken pod, and what has become of its old version.
+func (r *run) explain(ctx context.Context, w workload, why diagnosis.Diagnosis) {
+	if why.Object == "" { // it has just become ready
+		return
+	}
+	fmt.Fprint(r.Out, "\n", why.Text())
+	broken := slices.DeleteFunc(slices.Clone(w.pods), func(p *corev1.Pod) bool { return podutil.Ready(p) || p.Status.Phase == corev1.PodSucceeded })
+	if len(broken) > 0 {
+		pod := slices.MaxFunc(broken, func(a, b *corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
+		for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+			if hasRun := s.State.Waiting == nil || s.LastTerminationState.Terminated != nil; hasRun && !s.Ready {
+				r.printLog(ctx, pod, s)
+			}
+		}
+	}
+	r.printRollback(w, broken)
+}
+
+func (r *run) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerStatus) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	previous := s.State.Terminated == nil && s.LastTerminationState.Terminated != nil
+	query := url.Values{"container": {s.Name}, "tailLines": {"30"}, "limitBytes": {"65536"}, "previous": {strconv.FormatBool(previous)}}
+	log, err := r.API.Fetch(ctx, client.Path(corev1.SchemeGroupVersion.WithResource("pods"), pod.Namespace, pod.Name, "log")+"?"+query.Encode())
+	switch title := "The log of pod/" + pod.Name + ", container " + s.Name; {
+	case err != nil:
+		r.say("%s, cannot be read: %v", title, err)
+	case len(log) == 0:
+		r.say("%s, is empty.", title)
+	default:
+		r.say("%s, ends with:", title)
+		for line := range strings.Lines(string(log)) {
+			r.say("  | %s", strings.TrimRight(line, "\r\n"))
+		}
+	}
+}
+
+// printRollback names the revision that was last ready, because the revision before this deploy may have failed too.
+func (r *run) printRollback(w workload, broken []*corev1.Pod) {
+	name := apply.Name(w.live)
+	if slices.ContainsFunc(w.oldPods, podutil.Ready) {
+		if r.say("The old version of %s keeps running.", name); is(w.live, deploymentKind) {
+			return
+		}
+	}
+	at := slices.IndexFunc(w.revisions, func(u object) bool { return u.GetName() == r.record.ready[keyOf(w.live).String()] })
+	if at < 0 && len(w.revisions) > 1 {
+		r.say("No stored version of %s is known to work, so it has no rollback.", name)
+	}
+	if at <= 0 {
+		return
+	}
+	r.say("Old pods of %s are stopped. For a rollback to the last version that was ready:", name)
+	r.say("  $ %s --to-revision=%d", r.command("rollout undo", w.live), revisionNumber(w.revisions[at]))
+	if is(w.live, statefulSetKind) { // its controller waits for a broken pod instead of replacing it
+		for _, pod := range slices.Concat(broken, slices.DeleteFunc(w.oldPods, podutil.Ready)) {
+			r.say("  $ %s", r.command("delete --ignore-not-found", newObject(podKind, pod.Namespace, pod.Name)))
+		}
+	}
+}
+
+// command returns a command of kubectl for a stored object, whose name the API has validated.
+func (r *run) command(verb string, live object) string {
+	line := fmt.Sprintf("holt %s %s -n %s", verb, apply.Name(live), live.GetNamespace())
+	switch {
+	case r.Kubeconfig == "":
+		return line
+	case runtime.GOOS == "windows": // its paths have no double quotes
+		return line + ` --kubeconfig "` + r.Kubeconfig + `"`
+	}
+	return line + " --kubeconfig '" + strings.ReplaceAll(r.Kubeconfig, "'", `'\''`) + "'"
+}

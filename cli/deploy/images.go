@@ -1,0 +1,163 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/cli/engine"
+	"github.com/holt-project/holt/cli/push"
+	"github.com/holt-project/holt/internal/contract/images"
+)
+
+// build is an image of the project.
+type build struct {
+	compose.Build
+	platform string
+	// someNodes is set if other nodes have another platform.
+	someNodes bool
+	// pinned is the name for pods.
+	pinned string
+	image  *push.Image // nil in a dry run
+}
+
+// choosePlatforms gives each build one platform. The choice does not depend on this machine, so all laptops agree.
+func (r *run) choosePlatforms(ctx context.Context) error {
+	if r.project.compose == nil || len(r.project.compose.Builds) == 0 {
+		return nil
+	}
+	nodes, err := r.pusher.Platforms(ctx)
+	if err != nil {
+		return err
+	}
+	if len(nodes) == 0 {
+		return errors.New("the cluster has no node to build for: add a node with holt install")
+	}
+	for _, b := range r.project.compose.Builds {
+		platform := choosePlatform(b.Platforms, nodes)
+		if platform == "" {
+			return fmt.Errorf("the service %s is for %q, and the nodes are %q: correct or remove its platform", b.Service, b.Platforms, nodes)
+		}
+		r.builds = append(r.builds, &build{Build: b, platform: platform, someNodes: len(nodes) > 1})
+	}
+	return nil
+}
+
+func choosePlatform(wanted, nodes []string) string {
+	if len(wanted) == 0 {
+		return slices.Min(nodes)
+	}
+	for _, platform := range wanted {
+		if slices.ContainsFunc(nodes, func(node string) bool { return architecture(node) == architecture(platform) }) {
+			return platform
+		}
+	}
+	return ""
+}
+
+func architecture(platform string) string {
+	name, _, _ := strings.Cut(strings.TrimPrefix(platform, "linux/"), "/")
+	return name
+}
+
+func (r *run) buildImages(ctx context.Context) error {
+	if r.DryRun || len(r.builds) == 0 {
+		return r.assumeImages(ctx)
+	}
+	e, err := engine.Find(ctx, r.Engine)
+	if err != nil {
+		return err
+	}
+	for _, b := range r.builds {
+		name := r.project.imageOf(b.Build)
+		r.say("Building %s for %s with %s", b.Service, b.platform, e.Name)
+		err := e.Build(ctx, engine.Build{Tag: name.String(), Platform: b.platform, Context: b.Context, Dockerfile: b.Dockerfile,
+			Inline: b.Inline, Target: b.Target, Args: b.Args, Labels: b.Labels, Flags: b.Flags, Env: b.Env}, r.Progress)
+		if err == nil {
+			b.image, err = push.Open(ctx, push.Source{Engine: e, Name: name.String()})
+		} else if architecture(b.platform) != runtime.GOARCH {
+			err = fmt.Errorf(`%w; "exec format error" means that the engine needs QEMU for %s`, err, b.platform)
+		}
+		if err != nil {
+			return fmt.Errorf("nothing was changed, because the service %s has no image: %w", b.Service, err)
+		}
+		name.Tag, name.Digest = "", b.image.Digest()
+		b.pinned = name.String()
+	}
+	return nil
+}
+
+// assumeImages takes the images of the last deploy instead of building them.
+func (r *run) assumeImages(ctx context.Context) error {
+	for _, b := range r.builds {
+		name := r.project.imageOf(b.Build)
+		if digest, err := r.pusher.Resolve(ctx, name); err == nil {
+			name.Tag, name.Digest = "", digest
+		} else if !errors.Is(err, push.ErrNotFound) {
+			return err
+		}
+		b.pinned = name.String()
+		r.say("Note: a dry run does not build %s, so the plan shows no change of its code.", b.Service)
+	}
+	return nil
+}
+
+// pinImages adds the digest to each pushed image. It keeps the pods of a built image on the nodes that can run it.
+func (r *run) pinImages(ctx context.Context) (err error) {
+	for _, u := range r.objects() {
+		for _, c := range containers(u) {
+			image, _ := c["image"].(string)
+			at := slices.IndexFunc(r.builds, func(b *build) bool { return b.pinned == image })
+			if name, pushed := images.Parse(image); at < 0 && pushed && name.Digest == "" {
+				c["image"], err = r.pin(ctx, u, name)
+			} else if at >= 0 && r.builds[at].someNodes {
+				r.say("Note: the nodes differ, so %s runs only on %s.", apply.Name(u), r.builds[at].platform)
+				err = unstructured.SetNestedField(podSpec(u), architecture(r.builds[at].platform), "nodeSelector", corev1.LabelArchStable)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", apply.Name(u), err)
+			}
+		}
+	}
+	return nil
+}
+
+// pin leaves a name that the servers lack as it is, because holt image import may have given it to the nodes.
+func (r *run) pin(ctx context.Context, u object, name images.Reference) (string, error) {
+	err := push.ErrNotFound // a pod can pull only from its own namespace
+	if name.Namespace == u.GetNamespace() {
+		name.Digest, err = r.pusher.Resolve(ctx, name)
+	}
+	if errors.Is(err, push.ErrNotFound) {
+		r.say("Warning: %s is not pushed to the namespace of %s. Run holt push, unless the nodes have imported it.", name, keyOf(u))
+		err = nil
+	}
+	return name.String(), err
+}
+
+func (r *run) pushImages(ctx context.Context) error {
+	for _, b := range r.builds {
+		result, err := r.pusher.Push(ctx, b.image, r.project.imageOf(b.Build))
+		if err != nil {
+			return err
+		}
+		r.say("Pushed %s: sent %d of %d layers, %.1f MiB", b.Service, result.SentLayers, result.Layers, float64(result.SentBytes)/(1<<20))
+	}
+	return nil
+}
+
+func (r *run) closeImages() {
+	for _, b := range r.builds {
+		if b.image != nil {
+			b.image.Close()
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package deploy
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+)
+
+var (
+	podKind         = schema.GroupKind{Kind: "Pod"}
+	serviceKind     = schema.GroupKind{Kind: "Service"}
+	secretKind      = schema.GroupKind{Kind: "Secret"}
+	configMapKind   = schema.GroupKind{Kind: "ConfigMap"}
+	claimKind       = schema.GroupKind{Kind: "PersistentVolumeClaim"}
+	deploymentKind  = schema.GroupKind{Group: "apps", Kind: "Deployment"}
+	replicaSetKind  = schema.GroupKind{Group: "apps", Kind: "ReplicaSet"}
+	statefulSetKind = schema.GroupKind{Group: "apps", Kind: "StatefulSet"}
+	daemonSetKind   = schema.GroupKind{Group: "apps", Kind: "DaemonSet"}
+	revisionKind    = schema.GroupKind{Group: "apps", Kind: "ControllerRevision"}
+	jobKind         = schema.GroupKind{Group: "batch", Kind: "Job"}
+	cronJobKind     = schema.GroupKind{Group: "batch", Kind: "CronJob"}
+	ingressKind     = schema.GroupKind{Group: "networking.k8s.io", Kind: "Ingress"}
+	gatewayKind     = schema.GroupKind{Group: "gateway.networking.k8s.io", Kind: "Gateway"}
+	routeKind       = schema.GroupKind{Group: gatewayKind.Group, Kind: "HTTPRoute"}
+)
+
+// key names an object in any of its versions.
+type key struct {
+	kind            schema.GroupKind
+	namespace, name string
+}
+
+func keyOf(u object) key { return key{kindOf(u), u.GetNamespace(), u.GetName()} }
+
+// String has the form of a plan's lines.
+func (k key) String() string {
+	return k.kind.Kind + " " + strings.TrimPrefix(k.namespace+"/"+k.name, "/")
+}
+
+func kindOf(u object) schema.GroupKind { return u.GroupVersionKind().GroupKind() }
+
+func is(u object, kinds ...schema.GroupKind) bool { return slices.Contains(kinds, kindOf(u)) }
+
+func newObject(kind schema.GroupKind, namespace, name string) object {
+	u := &unstructured.Unstructured{}
+	u.SetGroupVersionKind(kind.WithVersion("v1"))
+	u.SetNamespace(namespace)
+	u.SetName(name)
+	return u
+}
+
+// field returns the value at a path with dots, without a copy. It returns zero if the value is missing or has another type.
+func field[T any](u object, path string) T {
+	found, _, _ := unstructured.NestedFieldNoCopy(u.Object, strings.Split(path, ".")...)
+	value, _ := found.(T)
+	return value
+}
+
+// typed converts content as far as it fits the type. The server reports what does not fit.
+func typed[T any](content map[string]any) *T {
+	value := new(T)
+	_ = runtime.DefaultUnstructuredConverter.FromUnstructured(content, value)
+	return value
+}
+
+// podSpec returns the specification in a pod, a workload or a revision, without a copy. It is nil for other objects.
+func podSpec(u object) map[string]any {
+	for _, path := range []string{"spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec", "data.spec.template.spec"} {
+		if spec := field[map[string]any](u, path); spec["containers"] != nil {
+			return spec
+		}
+	}
+	return nil
+}
+
+// containers returns an object's containers and init containers, without a copy.
+func containers(u object) (all []map[string]any) {
+	for _, name := range []string{"initContainers", "containers"} {
+		list, _ := podSpec(u)[name].([]any)
+		for _, item := range list {
+			if container, ok := item.(map[string]any); ok {
+				all = append(all, container)
+			}
+		}
+	}
+	return all
+}
+
+func mountedClaims(u object) (all []key) {
+	for _, v := range typed[corev1.PodSpec](podSpec(u)).Volumes {
+		if v.PersistentVolumeClaim != nil {
+			all = append(all, key{claimKind, u.GetNamespace(), v.PersistentVolumeClaim.ClaimName})
+		}
+	}
+	return all
+}
+
+func hasCondition(u object, kind, status string) bool {
+	return slices.ContainsFunc(field[[]any](u, "status.conditions"), func(item any) bool {
+		c, _ := item.(map[string]any)
+		return c["type"] == kind && c["status"] == status
+	})
+}
+
+func overlap[T comparable](a, b []T) bool {
+	return slices.ContainsFunc(a, func(item T) bool { return slices.Contains(b, item) })
+}

@@ -1,0 +1,130 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/plan"
+)
+
+// compare labels the objects, and looks at their stored versions.
+func (r *run) compare(ctx context.Context) error {
+	for _, u := range r.objects() {
+		live, err := r.cluster.Get(ctx, u)
+		if err != nil {
+			return fmt.Errorf("%s: %w", apply.Name(u), err)
+		}
+		if err := r.label(u, live); err != nil {
+			return err
+		}
+		if live == nil {
+			r.created = append(r.created, u)
+			continue
+		}
+		switch k := keyOf(u); {
+		case r.mustReplace(ctx, u, live):
+			r.replaced[k] = live
+		case live.GetDeletionTimestamp() != nil:
+			return fmt.Errorf("%s is being deleted: deploy again when it is gone", k)
+		case is(u, apply.Namespace):
+			r.skipped[k] = apierrors.IsForbidden(r.cluster.DryRun(ctx, u))
+		case r.record.ready[k.String()] == "" && isWorkload(live) && rolledOut(live): // kubectl, or an interrupted deploy, has applied it
+			w, err := r.readWorkload(ctx, live)
+			if err != nil {
+				return err
+			}
+			r.rememberReady(w)
+		}
+	}
+	return nil
+}
+
+// label makes an object part of the project. Projects may share only Namespaces and definitions, which keep their first label.
+func (r *run) label(u, live object) error {
+	id := r.record.id()
+	if live != nil {
+		id = cmp.Or(live.GetLabels()[partOfLabel], id)
+	}
+	if id != r.record.id() && !is(u, apply.Namespace, apply.Definition) {
+		return fmt.Errorf("%s belongs to another project than %s: rename the object, give that project's name with --name, "+
+			"or remove the object's label %s", keyOf(u), r.project.name, partOfLabel)
+	}
+	u.SetLabels(labels.Merge(u.GetLabels(), labels.Set{partOfLabel: id}))
+	return nil
+}
+
+// mustReplace finds the changes that the API allows only for a new object, and that lose no data.
+func (r *run) mustReplace(ctx context.Context, u, live object) bool {
+	headless := func(u object) bool { return field[string](u, "spec.clusterIP") == corev1.ClusterIPNone }
+	switch kindOf(u) {
+	case jobKind:
+		return hasFailed(live) || live.GetDeletionTimestamp() != nil || apierrors.IsInvalid(r.cluster.DryRun(ctx, u))
+	case serviceKind:
+		return headless(u) != headless(live)
+	}
+	return false
+}
+
+func (r *run) showPlan(ctx context.Context) error {
+	report, err := r.fetchPlan(ctx)
+	if err != nil {
+		return err
+	}
+	for i, o := range report.Objects {
+		for k := range r.replaced {
+			if o.Action == plan.Create && o.Kind == k.kind.Kind && o.Namespace == k.namespace && o.Name == k.name {
+				report.Objects[i].Action = "replace"
+			}
+		}
+	}
+	for k, skipped := range r.skipped {
+		if skipped {
+			report.Notes = append(report.Notes, k.String()+" stays as it is, because you may not change it")
+		}
+	}
+	report.Objects = append(report.Objects, r.plannedLeftovers()...)
+	r.say("The plan for the project %s:", r.project.name)
+	if err := report.Print(r.Out); err != nil {
+		return err
+	}
+	// A pod that waits in a plan may get a node in the cluster, where Jobs finish and drivers create volumes.
+	refused := slices.ContainsFunc(report.Objects, func(o plan.Object) bool { return o.Action == plan.Refused })
+	if refused || len(report.Blocked) > 0 || r.DryRun && !report.Succeeds() {
+		return errors.New("the deploy would not succeed: see the reasons above")
+	}
+	return nil
+}
+
+func (r *run) fetchPlan(ctx context.Context) (report plan.Report, err error) {
+	request := plan.Request{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adopted}
+	for _, u := range append(r.objects(), r.record.object()) {
+		raw, err := u.MarshalJSON()
+		if err != nil {
+			return report, err
+		}
+		if !r.skipped[keyOf(u)] {
+			request.Objects = append(request.Objects, raw)
+		}
+	}
+	for _, old := range r.replaced {
+		request.Replace = append(request.Replace, old.GetUID())
+	}
+	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: plan.Path, Body: request}, &report)
+	if apierrors.IsNotFound(err) {
+		err = errors.New("the server is too old for holt deploy: upgrade it")
+	}
+	report.Objects = slices.DeleteFunc(report.Objects, func(o plan.Object) bool {
+		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != plan.Refused
+	})
+	return report, err
+}

@@ -1,0 +1,104 @@
+package deploy
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// The labels and annotations of an ApplySet.
+const (
+	partOfLabel          = "applyset.kubernetes.io/part-of"
+	idLabel              = "applyset.kubernetes.io/id"
+	toolingAnnotation    = "applyset.kubernetes.io/tooling"
+	kindsAnnotation      = "applyset.kubernetes.io/contains-group-kinds"
+	namespacesAnnotation = "applyset.kubernetes.io/additional-namespaces"
+)
+
+// record is the ConfigMap that says where a project's objects are. It is the parent of an ApplySet.
+type record struct {
+	namespace, name   string
+	kinds, namespaces sets.Set[string]
+	// ready names the ReplicaSet or ControllerRevision with which each workload was last ready.
+	ready map[string]string
+}
+
+func newRecord(namespace, project string) *record {
+	return &record{namespace, manager + "-" + project, sets.New[string](), sets.New(namespace), map[string]string{}}
+}
+
+func (c *record) id() string {
+	sum := sha256.Sum256([]byte(c.name + "." + c.namespace + ".ConfigMap."))
+	return "applyset-" + base64.RawURLEncoding.EncodeToString(sum[:]) + "-v1"
+}
+
+func (c *record) add(u object) {
+	c.kinds.Insert(kindOf(u).String())
+	c.namespaces.Insert(u.GetNamespace()).Delete("")
+}
+
+func (c *record) object() object {
+	u := newObject(configMapKind, c.namespace, c.name)
+	u.SetLabels(map[string]string{idLabel: c.id()})
+	u.SetAnnotations(map[string]string{toolingAnnotation: "holt/v1", kindsAnnotation: strings.Join(sets.List(c.kinds), ","),
+		namespacesAnnotation: strings.Join(sets.List(c.namespaces.Clone().Delete(c.namespace)), ",")})
+	ready, _ := json.Marshal(c.ready) // a map of strings
+	u.Object["data"] = map[string]any{"ready": string(ready)}
+	return u
+}
+
+func (c *record) read(u object) error {
+	if u.GetLabels()[idLabel] != c.id() || json.Unmarshal([]byte(field[string](u, "data.ready")), &c.ready) != nil || c.ready == nil {
+		return fmt.Errorf("%s is no valid record of holt deploy: delete it, or choose another name with --name", keyOf(u))
+	}
+	c.kinds.Insert(strings.Split(u.GetAnnotations()[kindsAnnotation], ",")...).Delete("")
+	c.namespaces.Insert(strings.Split(u.GetAnnotations()[namespacesAnnotation], ",")...).Delete("")
+	return nil
+}
+
+// readRecord looks in every namespace of the files, so that a further namespace does not start a new project.
+func (r *run) readRecord(ctx context.Context) error {
+	used := sets.New[string]()
+	for _, u := range r.objects() {
+		used.Insert(u.GetNamespace())
+	}
+	places := sets.List(used.Delete(""))
+	if r.project.namespace != "" {
+		places = []string{r.project.namespace}
+	} else if len(places) == 0 || used.Has(r.Namespace) {
+		places = slices.Insert(places, 0, r.Namespace)
+	}
+	for _, namespace := range places {
+		r.record = newRecord(namespace, r.project.name)
+		switch live, err := r.cluster.Get(ctx, r.record.object()); {
+		case live != nil:
+			return r.record.read(live)
+		case err != nil:
+			return explainForbidden(err)
+		}
+	}
+	r.record = newRecord(places[0], r.project.name)
+	return nil
+}
+
+func explainForbidden(err error) error {
+	if apierrors.IsForbidden(err) {
+		return fmt.Errorf("%w; choose a namespace with -n in which you have the role edit", err)
+	}
+	return err
+}
+
+func (r *run) saveRecord(ctx context.Context) error { return r.cluster.Apply(ctx, r.record.object()) }
+
+// wasApplied tells an applied object from an object to which a controller has copied the labels.
+func wasApplied(live object) bool {
+	return slices.ContainsFunc(live.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool { return e.Manager == manager })
+}

@@ -1,0 +1,49 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/cli/compose"
+)
+
+// readKey gives a Compose project the key of its last deploy, so that unchanged Secrets keep their names.
+func (r *run) readKey(ctx context.Context) error {
+	if r.project.compose == nil {
+		return nil
+	}
+	live, err := r.cluster.Get(ctx, newObject(secretKind, r.project.namespace, compose.KeySecret))
+	if r.project.compose.Key = []byte(rand.Text()); live != nil {
+		r.project.compose.Key = typed[corev1.Secret](live.Object).Data[compose.KeyField]
+	}
+	return explainForbidden(err)
+}
+
+// render makes the objects, with their namespaces and the built images.
+func (r *run) render(ctx context.Context) (err error) {
+	pinned := map[string]string{}
+	for _, b := range r.builds {
+		pinned[b.Service] = b.pinned
+	}
+	if r.stages, err = r.project.stages(pinned); err != nil {
+		return err
+	}
+	chosen, seen := r.project.namespace, map[key]bool{}
+	if err := r.cluster.SetNamespaces(ctx, r.objects(), cmp.Or(chosen, r.Namespace)); err != nil {
+		return err
+	}
+	for _, u := range r.objects() {
+		k := keyOf(u)
+		if seen[k] {
+			return fmt.Errorf("the files have %s twice: remove one of them", k)
+		}
+		if seen[k] = true; chosen != "" && k.namespace != "" && k.namespace != chosen {
+			return fmt.Errorf("the namespace of %s differs from --namespace: leave the flag out", k)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,133 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/diagnosis"
+)
+
+const (
+	pollInterval = 250 * time.Millisecond
+	// quietWait is how long a wait lasts before its reason is printed. The first probes of a pod often fail.
+	quietWait = 3 * time.Second
+)
+
+// observation is the state of an object at one time.
+type observation struct {
+	// ready counts once it has lasted for steady, with the same number of restarts.
+	ready    bool
+	steady   time.Duration
+	restarts int32
+	// failed is final. faulty may pass, and counts once it has lasted for grace.
+	failed, faulty bool
+	grace          time.Duration
+	// updated counts the pods of the new version. A rise forgives earlier faults.
+	updated int64
+	why     diagnosis.Diagnosis
+}
+
+// waiter follows one object.
+type waiter struct {
+	object
+	last                    observation
+	readySince, faultySince time.Time
+	updated                 int64
+	told                    map[string]bool
+}
+
+// await waits until the objects are ready. After a failure or the timeout it returns the objects that are not.
+func (r *run) await(ctx context.Context, objects []object, observe func(context.Context, object) (observation, error)) (pending []*waiter, err error) {
+	for _, u := range objects {
+		pending = append(pending, &waiter{object: u, told: map[string]bool{}})
+	}
+	began := time.Now()
+	for lastStart := began; ; {
+		for _, w := range pending {
+			o, err := observe(ctx, w.object)
+			if err != nil {
+				return nil, fmt.Errorf("waiting for %s: %w", apply.Name(w.object), err)
+			}
+			if w.update(o); w.starting() {
+				lastStart = time.Now()
+			}
+		}
+		pending = slices.DeleteFunc(pending, func(w *waiter) bool { return r.tell(w, time.Since(began)) })
+		if len(pending) == 0 || slices.ContainsFunc(pending, func(w *waiter) bool { return w.hopeless(lastStart, r.Patience) }) {
+			return pending, nil
+		}
+		if time.Since(began) > r.Timeout {
+			r.say("The --timeout of %s has passed.", r.Timeout)
+			return pending, nil
+		}
+		if !sleep.For(ctx, min(pollInterval+time.Since(began)/20, 2*time.Second)) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func (w *waiter) update(o observation) {
+	if o.ready && (!w.last.ready || o.restarts != w.last.restarts) {
+		w.readySince = time.Now()
+	}
+	if o.updated > w.updated {
+		w.updated, w.faultySince = o.updated, time.Time{}
+	}
+	if o.faulty && w.faultySince.IsZero() {
+		w.faultySince = time.Now()
+	}
+	w.last = o
+}
+
+// starting reports whether the object shows no fault so far.
+func (w *waiter) starting() bool {
+	return w.faultySince.IsZero() || w.last.restarts == 0 && time.Since(w.faultySince) < w.last.grace
+}
+
+// hopeless reports whether waiting is of no more use. A program may crash until its database runs, so a fault counts only
+// after lastStart. Its pause between restarts has then grown to about the time for which it has crashed.
+func (w *waiter) hopeless(lastStart time.Time, patience time.Duration) bool {
+	since := w.faultySince.Add(w.last.grace)
+	if lastStart.After(since) {
+		since = lastStart.Add(lastStart.Sub(since))
+	}
+	return w.last.failed || w.last.faulty && time.Since(since) >= patience
+}
+
+// tell prints what is new about an object, and reports whether the wait for it is over.
+func (r *run) tell(w *waiter, waited time.Duration) bool {
+	if w.last.ready && time.Since(w.readySince) >= w.last.steady {
+		r.say("%s is ready", apply.Name(w.object))
+		for _, f := range w.last.why.Findings {
+			r.say("    warning: %s: %s", f.Reason(), f.Next)
+		}
+		return true
+	}
+	if all := w.last.why.Findings; waited >= quietWait && len(all) > 0 && !w.told[all[0].Cause] {
+		w.told[all[0].Cause] = true
+		r.say("%s waits: %s", apply.Name(w.object), all[0].Reason())
+	}
+	return false
+}
+
+// diagnose returns an observation that is faulty if holt why finds an error. A failed diagnosis does not end a deploy.
+func (r *run) diagnose(ctx context.Context, u object) (o observation, ok bool) {
+	d, err := r.Diagnose(ctx, r.API, strings.ToLower(u.GetKind()), u.GetNamespace(), u.GetName())
+	if err != nil {
+		d = diagnosis.Diagnosis{Object: apply.Name(u), State: "has no diagnosis: " + diagnosis.OneLine(err.Error(), diagnosis.MaxText)}
+	}
+	return observation{why: d, faulty: len(d.Findings) > 0 && d.Findings[0].Severity == diagnosis.Error}, err == nil
+}
+
+func names(pending []*waiter) string {
+	var all []string
+	for _, w := range pending {
+		all = append(all, apply.Name(w.object))
+	}
+	return strings.Join(all, ", ")
+}

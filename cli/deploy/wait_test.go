@@ -1,0 +1,53 @@
+package deploy
+
+import (
+	"context"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestWhenAWaitEnds(t *testing.T) {
+	type life func(second int) observation
+	until := func(end int, before observation) life {
+		return func(s int) observation {
+			if s < end {
+				return before
+			}
+			return observation{ready: true}
+		}
+	}
+	const never = 1000
+	crashes, probes := observation{faulty: true, restarts: 1}, observation{faulty: true, grace: time.Minute}
+	for name, c := range map[string]struct {
+		lives           []life
+		second, pending int
+	}{
+		"a failed Job":                   {[]life{until(never, observation{failed: true})}, 0, 1},
+		"a crash":                        {[]life{until(never, crashes)}, 30, 1},
+		"a crash that passes":            {[]life{until(20, crashes)}, 20, 0},
+		"a slow pull":                    {[]life{until(never, observation{})}, 600, 1},
+		"a probe that fails":             {[]life{until(never, probes)}, 90, 1},
+		"a crash until a database runs":  {[]life{until(150, crashes), until(80, observation{})}, 150, 0},
+		"a crash although it runs":       {[]life{until(never, crashes), until(10, probes)}, 50, 1},
+		"faults of old pods":             {[]life{func(s int) observation { return observation{faulty: s < 100, ready: s >= 100, updated: int64(s / 20)} }}, 100, 0},
+		"ready for a moment":             {[]life{func(s int) observation { return observation{ready: s%10 == 0, faulty: s%10 > 0, steady: steady} }}, 31, 1},
+		"restarts between two questions": {[]life{func(s int) observation { return observation{ready: true, restarts: int32(min(s, 10)), steady: steady} }}, 12, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var objects []object
+			lives, began := map[object]life{}, time.Now()
+			for _, l := range c.lives {
+				u := newObject(deploymentKind, "a", "b")
+				objects, lives[u] = append(objects, u), l
+			}
+			second := func() int { return int(time.Since(began).Seconds()) }
+			r := &run{Options: Options{Out: io.Discard, Timeout: 10 * time.Minute, Patience: 30 * time.Second}}
+			pending, err := r.await(t.Context(), objects, func(_ context.Context, u object) (observation, error) { return lives[u](second()), nil })
+			if err != nil || len(pending) != c.pending || second() < c.second-2 || second() > c.second+4 {
+				t.Errorf("%s: %d objects are pending after %d s (%v); want %d after %d s", name, len(pending), second(), err, c.pending, c.second)
+			}
+		})
+	}
+}

@@ -1,0 +1,202 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/cli/apply"
+)
+
+// steady is how long pods must stay ready. A container without a probe is ready for a moment before it crashes.
+const steady = 2 * time.Second
+
+// usualDeadline is the default of progressDeadlineSeconds.
+const usualDeadline = 10 * time.Minute
+
+var errDeleted = errors.New("it was deleted meanwhile; a Job needs a ttlSecondsAfterFinished of at least 10, so that its result can be read")
+
+// workload is a stored workload with what it owns.
+type workload struct {
+	live object
+	// revisions are ReplicaSets or ControllerRevisions, the current revision first.
+	revisions []object
+	// pods are of the current revision, and oldPods of the others.
+	pods, oldPods []*corev1.Pod
+}
+
+func isWorkload(u object) bool {
+	return is(u, deploymentKind, statefulSetKind, daemonSetKind, jobKind, podKind)
+}
+
+func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
+	seen, wasUnready := map[object]workload{}, map[object]bool{}
+	workloads := slices.DeleteFunc(slices.Clone(stage), func(u object) bool { return !isWorkload(u) })
+	pending, err := r.await(ctx, workloads, func(ctx context.Context, u object) (o observation, err error) {
+		live, err := r.cluster.Get(ctx, u)
+		if live == nil {
+			return o, cmp.Or(err, errDeleted)
+		}
+		if seen[u], err = r.readWorkload(ctx, live); err != nil {
+			return o, err
+		}
+		o = r.observe(ctx, seen[u])
+		if wasUnready[u] = wasUnready[u] || !o.ready || o.restarts > 0; wasUnready[u] && !is(u, jobKind) {
+			o.steady = steady - time.Duration(field[int64](live, "spec.minReadySeconds"))*time.Second
+		}
+		return o, nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, w := range pending {
+		r.explain(ctx, seen[w.object], w.last.why)
+		delete(seen, w.object)
+	}
+	for _, w := range seen {
+		r.rememberReady(w)
+	}
+	if len(pending) > 0 {
+		return fmt.Errorf("the deploy has failed at %s, and nothing is pruned: remove the cause above, and deploy again", names(pending))
+	}
+	return nil
+}
+
+func (r *run) rememberReady(w workload) {
+	if len(w.revisions) > 0 && len(w.pods) > 0 {
+		r.record.ready[keyOf(w.live).String()] = w.revisions[0].GetName()
+	}
+}
+
+func (r *run) observe(ctx context.Context, w workload) (o observation) {
+	if o.ready = rolledOut(w.live); !o.ready {
+		subject := w.live
+		if is(w.live, deploymentKind) && len(w.revisions) > 0 && !hasFailed(w.live) {
+			subject = w.revisions[0] // the faults of old pods say nothing about this deploy
+		}
+		o, _ = r.diagnose(ctx, subject)
+		o.why.Object, o.failed = apply.Name(w.live), hasFailed(w.live)
+		if grace, fails := w.probeFails(); fails && !o.faulty && !is(w.live, jobKind) {
+			o.faulty, o.grace = true, grace
+		}
+		o.faulty = o.faulty && observed(w.live)
+	}
+	o.updated = int64(len(w.pods))
+	for _, pod := range w.pods {
+		for _, s := range pod.Status.ContainerStatuses {
+			o.restarts += s.RestartCount
+		}
+	}
+	return o
+}
+
+// probeFails reports whether a running container fails a probe, and how long the specification allows that.
+func (w workload) probeFails() (grace time.Duration, fails bool) {
+	for _, pod := range w.pods {
+		for _, c := range pod.Spec.Containers {
+			unready := func(s corev1.ContainerStatus) bool { return s.Name == c.Name && s.State.Running != nil && !s.Ready }
+			if cmp.Or(c.StartupProbe, c.ReadinessProbe) != nil && slices.ContainsFunc(pod.Status.ContainerStatuses, unready) {
+				grace, fails = max(grace, probeTime(c.StartupProbe), probeTime(c.ReadinessProbe)), true
+			}
+		}
+	}
+	// A raised deadline announces a slow start. Compose's start_period becomes that.
+	return grace + max(0, time.Duration(field[int64](w.live, "spec.progressDeadlineSeconds"))*time.Second-usualDeadline), fails
+}
+
+// probeTime is how long a probe takes to fail for certain. A probe that never gives up gets a minute.
+func probeTime(p *corev1.Probe) time.Duration {
+	if p == nil {
+		return 0
+	}
+	seconds := int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(max(p.FailureThreshold, p.SuccessThreshold))
+	if seconds >= math.MaxInt32 {
+		return time.Minute
+	}
+	return time.Duration(seconds) * time.Second
+}
+
+// observed reports whether the status is about the stored specification.
+func observed(u object) bool {
+	return is(u, jobKind, podKind) || field[int64](u, "status.observedGeneration") >= u.GetGeneration()
+}
+
+// rolledOut also holds for a workload whose specification stops its rollout.
+func rolledOut(u object) bool {
+	count := func(name string) int64 { return field[int64](u, "status."+name) }
+	want, onDelete := field[int64](u, "spec.replicas"), field[string](u, "spec.updateStrategy.type") == "OnDelete"
+	switch {
+	case !observed(u):
+		return false
+	case is(u, deploymentKind):
+		return field[bool](u, "spec.paused") || count("updatedReplicas") == want && count("replicas") == want && count("availableReplicas") == want
+	case is(u, statefulSetKind):
+		held := field[int64](u, "spec.updateStrategy.rollingUpdate.partition")
+		return count("availableReplicas") == want && (onDelete || count("updatedReplicas") >= want-held)
+	case is(u, daemonSetKind):
+		want = count("desiredNumberScheduled")
+		return count("numberAvailable") >= want && (onDelete || count("updatedNumberScheduled") >= want)
+	case is(u, jobKind):
+		return field[bool](u, "spec.suspend") || hasCondition(u, "Complete", "True")
+	}
+	return hasCondition(u, "Ready", "True") || field[string](u, "status.phase") == string(corev1.PodSucceeded)
+}
+
+func hasFailed(u object) bool {
+	return hasCondition(u, "Failed", "True") || hasCondition(u, "Progressing", "False") && observed(u) ||
+		field[string](u, "status.phase") == string(corev1.PodFailed)
+}
+
+func (r *run) readWorkload(ctx context.Context, live object) (w workload, err error) {
+	if w.live = live; is(live, podKind) {
+		w.pods = append(w.pods, typed[corev1.Pod](live.Object))
+		return w, nil
+	}
+	if !observed(live) { // the newest revision is not the current revision yet
+		return w, nil
+	}
+	selector := metav1.FormatLabelSelector(typed[metav1.LabelSelector](field[map[string]any](live, "spec.selector")))
+	if w.revisions, err = r.revisions(ctx, live, selector); err != nil {
+		return w, err
+	}
+	pods, err := r.cluster.List(ctx, podKind, selector, live.GetNamespace())
+	for _, u := range pods {
+		pod := typed[corev1.Pod](u.Object)
+		hash := cmp.Or(pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey], pod.Labels[appsv1.ControllerRevisionHashLabelKey])
+		switch {
+		case pod.DeletionTimestamp != nil:
+		case !slices.ContainsFunc(append([]object{live}, w.revisions...), func(owner object) bool { return metav1.IsControlledBy(pod, owner) }):
+		case len(w.revisions) == 0 || strings.HasSuffix(w.revisions[0].GetName(), hash):
+			w.pods = append(w.pods, pod)
+		default:
+			w.oldPods = append(w.oldPods, pod)
+		}
+	}
+	return w, err
+}
+
+func (r *run) revisions(ctx context.Context, live object, selector string) ([]object, error) {
+	kind := revisionKind
+	if is(live, deploymentKind) {
+		kind = replicaSetKind
+	}
+	all, err := r.cluster.List(ctx, kind, selector, live.GetNamespace())
+	all = slices.DeleteFunc(all, func(u object) bool { return !metav1.IsControlledBy(u, live) })
+	slices.SortFunc(all, func(a, b object) int { return cmp.Compare(revisionNumber(b), revisionNumber(a)) })
+	return all, err
+}
+
+func revisionNumber(u object) int64 {
+	n, _ := strconv.ParseInt(u.GetAnnotations()["deployment.kubernetes.io/revision"], 10, 64) // a ControllerRevision has a field instead
+	return cmp.Or(field[int64](u, "revision"), n)
+}
