@@ -38,8 +38,9 @@ func newRoot() *cobra.Command {
 		SilenceErrors: true,
 	}
 	addGroup(root, "Set up a machine", newInstall(), newCheck(), newUpgrade(), newReset(), newServer(), newAgent())
+	addGroup(root, "Ship your code", newDeploy(), newPush())
 	addGroup(root, "Inspect and troubleshoot", newConsole(), newStatus(), newWhy(), newHistory(), newTail(), newPlan(), newDebug())
-	addGroup(root, "Manage the cluster", newMember(), newSnapshot(), newKeys(), newRotate(), newVolume(), newImage(), newPush(), newGateway())
+	addGroup(root, "Manage the cluster", newMember(), newSnapshot(), newKeys(), newRotate(), newVolume(), newImage(), newGateway())
 	addGroup(root, "Grant access", newToken(), newKubeconfig(), newRevoke())
 	addGroup(root, "Run a local cluster", newUp(), newDown(), newHosts(), newHost())
 	addGroup(root, "Run kubectl", newKubectlCommands()...)
