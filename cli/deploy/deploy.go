@@ -62,7 +62,7 @@ type run struct {
 	created []object
 	// replaced has the stored objects that must be deleted before their apply.
 	replaced map[key]object
-	// skipped has the Namespaces that exist, and that the user may not change.
+	// skipped has the stored Namespaces that are not applied.
 	skipped   map[key]bool
 	leftovers []leftover
 }

@@ -23,15 +23,14 @@ const logTimeout = 10 * time.Second
 
 // explain prints why a workload is not ready, the log of its newest broken pod, and what has become of its old version.
 func (r *run) explain(ctx context.Context, w workload, why diagnosis.Diagnosis) {
-	if why.Object == "" { // it has just become ready
-		return
-	}
 	fmt.Fprint(r.Out, "\n", why.Text())
-	broken := slices.DeleteFunc(slices.Clone(w.pods), func(p *corev1.Pod) bool { return podutil.Ready(p) || p.Status.Phase == corev1.PodSucceeded })
+	broken := slices.DeleteFunc(slices.Clone(w.pods), func(p *corev1.Pod) bool {
+		return podutil.Ready(p) && restarts(p) == 0 || p.Status.Phase == corev1.PodSucceeded
+	})
 	if len(broken) > 0 {
 		pod := slices.MaxFunc(broken, func(a, b *corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
 		for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-			if hasRun := s.State.Waiting == nil || s.LastTerminationState.Terminated != nil; hasRun && !s.Ready {
+			if s.LastTerminationState.Terminated != nil || s.State.Waiting == nil && !s.Ready {
 				r.printLog(ctx, pod, s)
 			}
 		}

@@ -37,7 +37,7 @@ func (r *run) compare(ctx context.Context) error {
 		case live.GetDeletionTimestamp() != nil:
 			return fmt.Errorf("%s is being deleted: deploy again when it is gone", k)
 		case is(u, apply.Namespace):
-			r.skipped[k] = apierrors.IsForbidden(r.cluster.DryRun(ctx, u))
+			r.skipped[k] = r.skipsNamespace(ctx, u, live)
 		case r.record.ready[k.String()] == "" && isWorkload(live) && rolledOut(live): // kubectl, or an interrupted deploy, has applied it
 			w, err := r.readWorkload(ctx, live)
 			if err != nil {
@@ -56,11 +56,24 @@ func (r *run) label(u, live object) error {
 		id = cmp.Or(live.GetLabels()[partOfLabel], id)
 	}
 	if id != r.record.id() && !is(u, apply.Namespace, apply.Definition) {
-		return fmt.Errorf("%s belongs to another project than %s: rename the object, give that project's name with --name, "+
+		return fmt.Errorf("%s belongs to another project, not to %s: choose another namespace with -n, give that project's --name, "+
 			"or remove the object's label %s", keyOf(u), r.project.name, partOfLabel)
 	}
 	u.SetLabels(labels.Merge(u.GetLabels(), labels.Set{partOfLabel: id}))
 	return nil
+}
+
+// skipsNamespace reports whether a stored Namespace stays as it is. A mere name in the files must not remove an administrator's labels.
+func (r *run) skipsNamespace(ctx context.Context, u, live object) bool {
+	onlyName := len(u.GetLabels()) == 1 && len(u.GetAnnotations()) == 0
+	if r.project.compose != nil || onlyName && live.GetLabels()[partOfLabel] != r.record.id() {
+		return true
+	}
+	err := r.cluster.DryRun(ctx, u)
+	if apierrors.IsForbidden(err) {
+		r.say("Note: %s stays as it is: %v", keyOf(u), err)
+	}
+	return apierrors.IsForbidden(err)
 }
 
 // mustReplace finds the changes that the API allows only for a new object, and that lose no data.
@@ -85,11 +98,6 @@ func (r *run) showPlan(ctx context.Context) error {
 			if o.Action == plan.Create && o.Kind == k.kind.Kind && o.Namespace == k.namespace && o.Name == k.name {
 				report.Objects[i].Action = "replace"
 			}
-		}
-	}
-	for k, skipped := range r.skipped {
-		if skipped {
-			report.Notes = append(report.Notes, k.String()+" stays as it is, because you may not change it")
 		}
 	}
 	report.Objects = append(report.Objects, r.plannedLeftovers()...)

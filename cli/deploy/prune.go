@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,25 +27,34 @@ func (r *run) findLeftovers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	wanted, related := sets.New[key](), r.project.named
+	wanted := sets.New[key]()
 	for _, u := range r.objects() {
 		wanted.Insert(keyOf(u))
 	}
+	var common []object
 	for _, live := range members {
 		if !wanted.Has(keyOf(live)) {
 			r.leftovers = append(r.leftovers, leftover{live: live})
 		} else if !is(live, apply.Namespace, apply.Definition) {
-			related = true
+			common = append(common, live)
 		}
 	}
 	if err := r.spare(ctx); err != nil {
 		return err
 	}
-	if pruned := r.pruned(); len(pruned) > 0 && !related {
-		return fmt.Errorf("the cluster's project %s has %s, and no object of these files: "+
-			"choose another name with --name, or replace that project with --name %[1]s", r.project.name, keyOf(pruned[0]))
+	return cmp.Or(r.checkName(common), r.checkClaims())
+}
+
+// checkName keeps two folders of the same name, such as k8s, from pruning each other. They may share a Secret, but hardly a workload.
+func (r *run) checkName(common []object) error {
+	lasting := func(u object) bool { return podSpec(u) != nil && !is(u, jobKind) }
+	for _, old := range r.pruned() {
+		if !r.project.named && (len(common) == 0 || lasting(old) && !slices.ContainsFunc(common, lasting)) {
+			return fmt.Errorf("the cluster's project %s has %s, and no workload of these files: "+
+				"choose another name with --name, or replace that project with --name %[1]s", r.project.name, keyOf(old))
+		}
 	}
-	return r.checkClaims()
+	return nil
 }
 
 // members returns the stored objects of the project.
@@ -92,7 +102,7 @@ func (r *run) plannedLeftovers() (all []plan.Object) {
 	for _, l := range r.leftovers {
 		o := plan.Object{Kind: l.live.GetKind(), Namespace: l.live.GetNamespace(), Name: l.live.GetName(), Action: "prune"}
 		if l.stays != "" {
-			o.Action, o.Reason = "keep", "it has left the files, and stays: "+l.stays
+			o.Action, o.Reason = "keep", "it has left the files, but "+l.stays
 		}
 		all = append(all, o)
 	}

@@ -38,6 +38,7 @@ type waiter struct {
 	last                    observation
 	readySince, faultySince time.Time
 	updated                 int64
+	why                     diagnosis.Diagnosis // the last diagnosis with a finding, or else the first
 	told                    map[string]bool
 }
 
@@ -81,7 +82,9 @@ func (w *waiter) update(o observation) {
 	if o.faulty && w.faultySince.IsZero() {
 		w.faultySince = time.Now()
 	}
-	w.last = o
+	if w.last = o; len(o.why.Findings) > 0 || w.why.Object == "" {
+		w.why = o.why
+	}
 }
 
 // starting reports whether the object shows no fault so far.
@@ -102,7 +105,7 @@ func (w *waiter) hopeless(lastStart time.Time, patience time.Duration) bool {
 // tell prints what is new about an object, and reports whether the wait for it is over.
 func (r *run) tell(w *waiter, waited time.Duration) bool {
 	if w.last.ready && time.Since(w.readySince) >= w.last.steady {
-		r.say("%s is ready", apply.Name(w.object))
+		r.say("%s is %s", apply.Name(w.object), goal(w.object))
 		for _, f := range w.last.why.Findings {
 			r.say("    warning: %s: %s", f.Reason(), f.Next)
 		}
@@ -113,6 +116,16 @@ func (r *run) tell(w *waiter, waited time.Duration) bool {
 		r.say("%s waits: %s", apply.Name(w.object), all[0].Reason())
 	}
 	return false
+}
+
+func goal(u object) string {
+	switch {
+	case field[bool](u, "spec.suspend"), field[bool](u, "spec.paused"):
+		return "paused"
+	case is(u, jobKind):
+		return "complete"
+	}
+	return "ready"
 }
 
 // diagnose returns an observation that is faulty if holt why finds an error. A failed diagnosis does not end a deploy.

@@ -60,7 +60,9 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 		return err
 	}
 	for _, w := range pending {
-		r.explain(ctx, seen[w.object], w.last.why)
+		if !w.last.ready || !w.starting() { // a crashing container may just be ready
+			r.explain(ctx, seen[w.object], w.why)
+		}
 		delete(seen, w.object)
 	}
 	for _, w := range seen {
@@ -89,15 +91,23 @@ func (r *run) observe(ctx context.Context, w workload) (o observation) {
 		if grace, fails := w.probeFails(); fails && !o.faulty && !is(w.live, jobKind) {
 			o.faulty, o.grace = true, grace
 		}
+		if o.failed && is(w.live, jobKind) && len(o.why.Findings) > 0 {
+			o.why.Findings[0].Next = "remove the cause; the next deploy runs the Job again"
+		}
 		o.faulty = o.faulty && observed(w.live)
 	}
 	o.updated = int64(len(w.pods))
 	for _, pod := range w.pods {
-		for _, s := range pod.Status.ContainerStatuses {
-			o.restarts += s.RestartCount
-		}
+		o.restarts += restarts(pod)
 	}
 	return o
+}
+
+func restarts(pod *corev1.Pod) (n int32) {
+	for _, s := range pod.Status.ContainerStatuses {
+		n += s.RestartCount
+	}
+	return n
 }
 
 // probeFails reports whether a running container fails a probe, and how long the specification allows that.
