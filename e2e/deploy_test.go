@@ -1,0 +1,188 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/e2e/debianimage"
+	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/internal/testkit/acmetest"
+)
+
+// TestDeploy runs holt deploy with the example images, so it needs no engine.
+func TestDeploy(t *testing.T) {
+	sideBySide(t, long)
+	runScripts(t, ownCluster(t, harness.Size{Servers: 1, Agents: 1}), testscript.Params{Dir: "testdata/deploy"})
+}
+
+const guestbookURL = "https://guestbook.test"
+
+// postgresEntrypoint obeys the variables of the public image.
+const postgresEntrypoint = `echo "$POSTGRES_PASSWORD" >/tmp/password
+[ -d "$PGDATA" ] || { initdb -N -E UTF8 --pwfile=/tmp/password && echo 'host all all all password' >>"$PGDATA/pg_hba.conf"; }
+exec postgres -c 'listen_addresses=*'`
+
+// TestDeployGuestbook builds the example with Podman, and puts it online. Images of Debian's files stand in for the public images.
+func TestDeployGuestbook(t *testing.T) {
+	if os.Getenv("HOLT_GUESTBOOK") == "" {
+		t.Skip("make e2e-deploy runs it")
+	}
+	sideBySide(t, long)
+	c, browser := guestbookCluster(t)
+	g := newGuestbook(t, c)
+	deploy := func(want ...string) {
+		t.Helper()
+		out := g.run(programs.Holt, "deploy", "--yes", "--engine=podman", "examples/guestbook")
+		if i := slices.IndexFunc(want, func(text string) bool { return !strings.Contains(out, text) }); i >= 0 {
+			t.Fatalf("the output lacks %q", want[i])
+		}
+	}
+	lives := func() []string {
+		pods, err := c.Pods(t.Context(), "guestbook", "")
+		testkit.Must(t, err)
+		return harness.Lives(pods)
+	}
+
+	deploy(guestbookURL)
+	resp, err := browser.PostForm(guestbookURL, url.Values{"text": {"<hello>"}})
+	testkit.Must(t, err)
+	testkit.Must(t, resp.Body.Close())
+	first := lives()
+	if deploy("sent 0 of", "0 would start"); !slices.Equal(first, lives()) {
+		t.Errorf("an unchanged deploy has replaced %v by %v", first, lives())
+	}
+
+	file := filepath.Join(g.dir, "examples/guestbook/app.py")
+	code, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	testkit.Must(t, os.WriteFile(file, bytes.Replace(code, []byte(`"Guestbook"`), []byte(`"Visitors"`), 1), 0o644))
+	defer readGuestbookOften(t, browser, "&lt;hello&gt;")()
+	deploy("sent 1 of")
+	testkit.Must(t, harness.Await(within(t, bound), "the old pod is gone", func(ctx context.Context) error {
+		pods, err := harness.List[corev1.PodList](ctx, c.API, corev1.SchemeGroupVersion.WithResource("pods"), "guestbook", "")
+		if len(pods.Items) != len(first) {
+			return fmt.Errorf("%v: %v", harness.Describe(pods.Items), err)
+		}
+		return nil
+	}))
+	testkit.Must(t, readGuestbook(browser, "<h1>Visitors</h1>"))
+	if now := lives(); now[0] != first[0] {
+		t.Errorf("the database was %s, and is %s", first[0], now[0])
+	}
+}
+
+// guestbookCluster returns a cluster with ACME and PostgreSQL's image, and a client that trusts only that CA.
+func guestbookCluster(t *testing.T) (*harness.Cluster, *http.Client) {
+	postgres, err := debianimage.Postgres()
+	testkit.Must(t, err)
+	postgres.Name, postgres.Uncompressed = "docker.io/library/postgres:17", true
+	postgres.Config.Entrypoint = []string{"/bin/sh", "-c", postgresEntrypoint}
+	own := programs
+	own.Images = t.TempDir()
+	testkit.Must(t, debianimage.Refresh(filepath.Join(own.Images, "postgres.tar"), postgres))
+	c := ownClusterOf(t, own, harness.Size{Servers: 1, Agents: 2})
+	gateway, err := c.Gateway()
+	testkit.Must(t, err)
+	node := c.Agents()[0].Address
+	ca := acmetest.Start(t, acmetest.Options{Address: gateway, HTTPPort: 80, TLSPort: 443, Resolve: func(string) netip.Addr { return netip.MustParseAddr(node) }})
+	testkit.Must(t, c.API.Create(t.Context(), corev1.SchemeGroupVersion.WithResource("secrets"), ca.Settings()))
+	// Package http would repeat a failed request on a kept connection.
+	return c, &http.Client{Timeout: bound, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: ca.Roots},
+		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, node+":443")
+		}}}
+}
+
+// guestbook is a copy of the example, and a Podman whose storage has the base image.
+type guestbook struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+func newGuestbook(t *testing.T, c *harness.Cluster) guestbook {
+	dir, err := os.MkdirTemp("", "guestbook") // Podman refuses a long path
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, os.RemoveAll(dir)) })
+	testkit.Must(t, os.CopyFS(filepath.Join(dir, "examples/guestbook"), os.DirFS(filepath.Join(programs.Examples, "guestbook"))))
+	g := guestbook{t, dir, append(os.Environ(), "KUBECONFIG="+c.Local.Kubeconfig(), "SITE=guestbook.test", "DB_PASSWORD=secret", "BUILDAH_ISOLATION=chroot")}
+	for variable, settings := range map[string]string{
+		"CONTAINERS_STORAGE_CONF":    "[storage]\ndriver = 'vfs'\ngraphroot = 'DIR/images'\nrunroot = 'DIR/run'",
+		"CONTAINERS_CONF":            "[engine]\ntmp_dir = 'DIR/tmp'\nevents_logger = 'none'\ncgroup_manager = 'cgroupfs'\nlock_type = 'file'",
+		"CONTAINERS_REGISTRIES_CONF": "[[registry]]\nlocation = 'docker.io'\nblocked = true",
+	} {
+		file := filepath.Join(dir, variable)
+		testkit.Must(t, os.WriteFile(file, []byte(strings.ReplaceAll(settings, "DIR", dir)), 0o600))
+		g.env = append(g.env, variable+"="+file)
+	}
+	python, err := debianimage.Python()
+	testkit.Must(t, err)
+	python.Name, python.Uncompressed = "docker.io/library/python:3-slim", true
+	testkit.Must(t, debianimage.Refresh(filepath.Join(dir, "python.tar"), python))
+	g.run("podman", "load", "--input=python.tar")
+	g.run("podman", "image", "exists", python.Name)
+	return g
+}
+
+func (g guestbook) run(program string, args ...string) string {
+	g.t.Helper()
+	cmd, began := exec.CommandContext(within(g.t, 5*bound), program, args...), time.Now()
+	cmd.Dir, cmd.Env = g.dir, g.env
+	out, err := cmd.CombinedOutput()
+	g.t.Logf("%s took %s:\n%s", cmd, time.Since(began).Round(100*time.Millisecond), out)
+	testkit.Must(g.t, err)
+	return string(out)
+}
+
+func readGuestbook(browser *http.Client, want string) error {
+	resp, err := browser.Get(guestbookURL)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if page, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(page), want) {
+		return fmt.Errorf("%s: %q lacks %q: %v", resp.Status, page, want, err)
+	}
+	return nil
+}
+
+// readGuestbookOften fails the test for each lost request, until stop is called.
+func readGuestbookOften(t *testing.T, browser *http.Client, want string) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var readers sync.WaitGroup
+	var sent atomic.Int64
+	for range 3 {
+		readers.Go(func() {
+			for ; harness.Sleep(ctx, 50*time.Millisecond); sent.Add(1) {
+				if err := readGuestbook(browser, want); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	return func() {
+		cancel()
+		readers.Wait()
+		t.Logf("%d requests during the deploy", sent.Load())
+	}
+}
