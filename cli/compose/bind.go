@@ -91,7 +91,7 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *folder) {
 			item.Key = dataKey(path.Base(v.Target))
 		}
 		item.Mode, data[item.Key], parts[f.partOf(name)] = unlessZero(content.mode), content.data, true
-		items, secret = append(items, item), secret || content.private
+		items, secret = append(items, item), secret || content.private || s.t.mayHavePasswords(filepath.Join(v.Source, name))
 		s.remember(at, string(content.data))
 	}
 	source := dataVolume(s.t.addData(at, label(s.w.name+"-"+path.Base(v.Target)), data, secret), items, secret)
@@ -104,6 +104,12 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *folder) {
 	if f.skipped != nil {
 		at.note("the copy lacks .git and empty folders: %s", strings.Join(f.skipped, ", "))
 	}
+}
+
+// mayHavePasswords reports whether the project also uses a file as a secret, for variables, or as a Compose file.
+func (t *translation) mayHavePasswords(name string) bool {
+	return t.files[name] != nil || slices.Contains(t.envFiles, name) ||
+		slices.ContainsFunc(sorted(t.in.Secrets), func(secret string) bool { return t.in.Secrets[secret].File == name })
 }
 
 // mountsBelow returns the service's mounts inside a target, relative to it.

@@ -48,6 +48,9 @@ func (t *translation) networks() {
 		if driver := t.in.Networks[name].Driver; driver != "" && driver != "bridge" && driver != "overlay" {
 			at.at("driver").refuse("all pods use the cluster's network: remove the driver, and publish ports or use network_mode: host")
 		}
+		if own := t.in.Networks[name].Name; own != "" && own != t.in.Name+"_"+name { // compose-go's default
+			at.at("name").note("ignored: other projects cannot join the network")
+		}
 		var others []string
 		for _, s := range t.services {
 			if !slices.Contains(members[name], s.w.name) {

@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -57,6 +56,7 @@ func (r *report) unreadable(from position, path string, err error) {
 
 // readVariables adds a file of NAME=VALUE lines to variables. from is the line that names the file.
 func (r *report) readVariables(from position, file types.EnvFile, variables types.Mapping) {
+	r.envFiles = append(r.envFiles, file.Path)
 	text, err := readText(file.Path)
 	switch {
 	case file.Path == os.DevNull, errors.Is(err, fs.ErrNotExist) && !bool(file.Required):
@@ -78,10 +78,21 @@ func (r *report) parseDotEnv(file *source, variables types.Mapping) {
 	if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
 		r.refuseAt(position{file.path, file.lineOfVariable(missing.Variable)}, "%v: set the variable", missing)
 	} else if err != nil { // its text may show a password
-		line, _ := cutLine(err.Error())
-		r.refuseAt(position{file.path, cmp.Or(line, 1)},
-			"invalid text from this line on: write NAME=VALUE, close each quote, and put a value with $ in single quotes")
+		r.refuseAt(position{file.path, invalidLine(file.text)},
+			"the line is not valid: write NAME=VALUE, close each quote, and put a value with $ in single quotes")
 	}
+}
+
+// invalidLine finds the first entry that does not parse. For an open quote, the parser names the end of the file instead.
+func invalidLine(text string) int {
+	const maxLines = 200 // of one value
+	lines, first := strings.SplitAfter(text, "\n"), 0
+	for end := 1; end <= min(len(lines), first+maxLines); end++ {
+		if _, err := dotenv.UnmarshalWithLookup(strings.Join(lines[first:end], ""), func(string) (string, bool) { return "set", true }); err == nil {
+			first = end
+		}
+	}
+	return first + 1
 }
 
 // parseRaw reads the format of docker run --env-file, which has no quotes and no interpolation.

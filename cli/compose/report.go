@@ -25,8 +25,9 @@ type message struct {
 // report collects the notes and refusals of one Load.
 type report struct {
 	sources
-	dir             string  // messages name files relative to it
-	envFile         *source // the file of variables that is being parsed
+	dir             string   // messages name files relative to it
+	envFile         *source  // the file of variables that is being parsed
+	envFiles        []string // all files of variables so far
 	notes, refusals []message
 }
 
