@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/backup/s3"
 	"github.com/holt-project/holt/server/registry/imagebackup"
@@ -45,13 +46,13 @@ func saveImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder st
 
 func copyImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder string,
 	transfer func(*imagebackup.Client, context.Context) (imagebackup.Result, error), target string) error {
-	bar := newProgressBar(cmd.ErrOrStderr())
-	copier, err := imagebackup.NewClient(cmd.Context(), c, store, folder, bar.show)
+	bar := progress.New(cmd.ErrOrStderr())
+	copier, err := imagebackup.NewClient(cmd.Context(), c, store, folder, bar.Show)
 	if err != nil {
 		return err
 	}
 	r, err := transfer(copier, cmd.Context())
-	if bar.end(); err != nil {
+	if bar.End(); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds all %d pushed images; %d files with %.1f MB were copied\n", target, r.Manifests, r.Blobs, float64(r.Bytes)/1e6)
