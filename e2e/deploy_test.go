@@ -137,10 +137,11 @@ func newGuestbook(t *testing.T, c *harness.Cluster) guestbook {
 	}
 	python, err := debianimage.Python()
 	testkit.Must(t, err)
-	python.Name, python.Uncompressed = "docker.io/library/python:3-slim", true
+	python.Uncompressed = true
 	testkit.Must(t, debianimage.Refresh(filepath.Join(dir, "python.tar"), python))
-	g.run("podman", "load", "--input=python.tar")
-	g.run("podman", "image", "exists", python.Name)
+	// The archive has no history, which the base of a build needs. Squashing writes one.
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM oci-archive:python.tar\nWORKDIR /"), 0o600))
+	g.run("podman", "build", "--squash-all", "--tag=docker.io/library/python:3-slim", ".")
 	return g
 }
 

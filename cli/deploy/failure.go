@@ -21,14 +21,14 @@ import (
 // logTimeout bounds the wait for a node that does not answer.
 const logTimeout = 10 * time.Second
 
-// explain prints why a workload is not ready, the log of its newest broken pod, and what has become of its old version.
+// explain prints why a workload is not ready, the log of one broken pod, and what has become of its old version.
 func (r *run) explain(ctx context.Context, w workload, why diagnosis.Diagnosis) {
 	fmt.Fprint(r.Out, "\n", why.Text())
 	broken := slices.DeleteFunc(slices.Clone(w.pods), func(p *corev1.Pod) bool {
 		return podutil.Ready(p) && restarts(p) == 0 || p.Status.Phase == corev1.PodSucceeded
 	})
 	if len(broken) > 0 {
-		pod := slices.MaxFunc(broken, func(a, b *corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
+		pod := worst(broken)
 		for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 			if s.LastTerminationState.Terminated != nil || s.State.Waiting == nil && !s.Ready {
 				r.printLog(ctx, pod, s)

@@ -90,6 +90,8 @@ func containers(u object) (all []map[string]any) {
 	return all
 }
 
+func isRecreated(u object) bool { return field[string](u, "spec.strategy.type") == "Recreate" }
+
 func mountedClaims(u object) (all []key) {
 	for _, v := range typed[corev1.PodSpec](podSpec(u)).Volumes {
 		if v.PersistentVolumeClaim != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -109,6 +110,22 @@ func (r *run) showPlan(ctx context.Context) error {
 	refused := slices.ContainsFunc(report.Objects, func(o plan.Object) bool { return o.Action == plan.Refused })
 	if refused || len(report.Blocked) > 0 || r.DryRun && !report.Succeeds() {
 		return errors.New("the deploy would not succeed: see the reasons above")
+	}
+	return r.checkOutage(report.Pods)
+}
+
+// checkOutage keeps a deploy from stopping a service whose new pod has no node in the plan.
+func (r *run) checkOutage(pods []plan.Pod) error {
+	for _, u := range r.objects() {
+		would := func(action plan.Action) bool {
+			return slices.ContainsFunc(pods, func(p plan.Pod) bool {
+				suffix, ok := strings.CutPrefix(p.Name, u.GetName()+"-")
+				return ok && strings.Count(suffix, "-") == 1 && p.Namespace == u.GetNamespace() && p.Action == action
+			})
+		}
+		if isRecreated(u) && would(plan.End) && would(plan.Wait) && !would(plan.Create) {
+			return fmt.Errorf("%s would stop, and its new pod would get no node: remove the reason above, or scale it to 0 first", apply.Name(u))
+		}
 	}
 	return nil
 }

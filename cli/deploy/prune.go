@@ -85,7 +85,7 @@ func (r *run) pruned() (all []object) {
 // checkClaims keeps a renamed database from running twice on one volume, because its old Deployment is pruned last.
 func (r *run) checkClaims() error {
 	for _, old := range r.pruned() {
-		if field[string](old, "spec.strategy.type") != "Recreate" || field[int64](old, "spec.replicas") == 0 {
+		if !isRecreated(old) || field[int64](old, "spec.replicas") == 0 {
 			continue
 		}
 		for _, u := range r.created {

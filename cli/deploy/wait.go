@@ -14,8 +14,8 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// quietWait is how long a wait lasts before its reason is printed. The first probes of a pod often fail.
-	quietWait = 3 * time.Second
+	// quietWait is how long a wait lasts before a reason is printed that is no fault. The first probes of a pod often fail.
+	quietWait = 10 * time.Second
 )
 
 // observation is the state of an object at one time.
@@ -111,7 +111,8 @@ func (r *run) tell(w *waiter, waited time.Duration) bool {
 		}
 		return true
 	}
-	if all := w.last.why.Findings; waited >= quietWait && len(all) > 0 && !w.told[all[0].Cause] {
+	urgent := !w.starting() && time.Since(w.faultySince) >= steady
+	if all := w.last.why.Findings; (urgent || waited >= quietWait) && len(all) > 0 && !w.told[all[0].Cause] {
 		w.told[all[0].Cause] = true
 		r.say("%s waits: %s", apply.Name(w.object), all[0].Reason())
 	}

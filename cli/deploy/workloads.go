@@ -15,7 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/server/controllers/podutil"
 )
 
 // steady is how long pods must stay ready. A container without a probe is ready for a moment before it crashes.
@@ -33,6 +33,8 @@ type workload struct {
 	revisions []object
 	// pods are of the current revision, and oldPods of the others.
 	pods, oldPods []*corev1.Pod
+	// terminating is set while further pods are being deleted.
+	terminating bool
 }
 
 func isWorkload(u object) bool {
@@ -52,7 +54,7 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 		}
 		o = r.observe(ctx, seen[u])
 		if wasUnready[u] = wasUnready[u] || !o.ready || o.restarts > 0; wasUnready[u] && !is(u, jobKind) {
-			o.steady = steady - time.Duration(field[int64](live, "spec.minReadySeconds"))*time.Second
+			o.steady = steady
 		}
 		return o, nil
 	})
@@ -82,19 +84,7 @@ func (r *run) rememberReady(w workload) {
 
 func (r *run) observe(ctx context.Context, w workload) (o observation) {
 	if o.ready = rolledOut(w.live); !o.ready {
-		subject := w.live
-		if is(w.live, deploymentKind) && len(w.revisions) > 0 && !hasFailed(w.live) {
-			subject = w.revisions[0] // the faults of old pods say nothing about this deploy
-		}
-		o, _ = r.diagnose(ctx, subject)
-		o.why.Object, o.failed = apply.Name(w.live), hasFailed(w.live)
-		if grace, fails := w.probeFails(); fails && !o.faulty && !is(w.live, jobKind) {
-			o.faulty, o.grace = true, grace
-		}
-		if o.failed && is(w.live, jobKind) && len(o.why.Findings) > 0 {
-			o.why.Findings[0].Next = "remove the cause; the next deploy runs the Job again"
-		}
-		o.faulty = o.faulty && observed(w.live)
+		o = r.examine(ctx, w)
 	}
 	o.updated = int64(len(w.pods))
 	for _, pod := range w.pods {
@@ -103,8 +93,42 @@ func (r *run) observe(ctx context.Context, w workload) (o observation) {
 	return o
 }
 
+// examine diagnoses a new pod if it can. The diagnosis of a workload has the faults of old pods, and calls a slow start an error.
+func (r *run) examine(ctx context.Context, w workload) (o observation) {
+	unready := slices.DeleteFunc(slices.Clone(w.pods), podutil.Ready)
+	switch failed := hasFailed(w.live); {
+	case failed || is(w.live, jobKind):
+		o, _ = r.diagnose(ctx, w.live)
+		if o.failed = failed; failed && o.faulty && is(w.live, jobKind) {
+			o.why.Findings[0].Next = "remove the cause; the next deploy runs the Job again"
+		}
+		return o
+	case len(unready) > 0:
+		pod := worst(unready)
+		o, _ = r.diagnose(ctx, newObject(podKind, pod.Namespace, pod.Name))
+	case is(w.live, deploymentKind) && len(w.revisions) > 0:
+		o, _ = r.diagnose(ctx, w.revisions[0])
+	default:
+		o, _ = r.diagnose(ctx, w.live)
+	}
+	if len(unready) == 0 && (w.terminating || !observed(w.live) || o.faulty && strings.HasPrefix(o.why.Findings[0].Next, "wait")) {
+		o.faulty = false
+	}
+	if !o.faulty {
+		o.grace, o.faulty = w.probeFails()
+	}
+	return o
+}
+
+// worst returns the pod with the most restarts, and of these the newest.
+func worst(pods []*corev1.Pod) *corev1.Pod {
+	return slices.MaxFunc(pods, func(a, b *corev1.Pod) int {
+		return cmp.Or(cmp.Compare(restarts(a), restarts(b)), a.CreationTimestamp.Compare(b.CreationTimestamp.Time))
+	})
+}
+
 func restarts(pod *corev1.Pod) (n int32) {
-	for _, s := range pod.Status.ContainerStatuses {
+	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		n += s.RestartCount
 	}
 	return n
@@ -185,6 +209,8 @@ func (r *run) readWorkload(ctx context.Context, live object) (w workload, err er
 		hash := cmp.Or(pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey], pod.Labels[appsv1.ControllerRevisionHashLabelKey])
 		switch {
 		case pod.DeletionTimestamp != nil:
+			w.terminating = true
+		case pod.Status.Phase == corev1.PodFailed && !is(live, jobKind): // it has a successor
 		case !slices.ContainsFunc(append([]object{live}, w.revisions...), func(owner object) bool { return metav1.IsControlledBy(pod, owner) }):
 		case len(w.revisions) == 0 || strings.HasSuffix(w.revisions[0].GetName(), hash):
 			w.pods = append(w.pods, pod)
