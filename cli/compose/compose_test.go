@@ -99,6 +99,8 @@ func TestMistakes(t *testing.T) {
 		"    command: echo 'open # refusal: command",
 		"    extends: {file: lost.yaml, service: a} # refusal: cannot read lost.yaml",
 		"include: [oci://example.test/a] # refusal: no remote",
+		"-- compose.override.yaml --\nservices: # refusal: empty services",
+		"    env_file: old.env # refusal: not in UTF-8\n-- old.env --\nA=gr\xfcn",
 		"name: kube-system # refusal: another name",
 		"-- .env --\nA=1\nB=\"hunter2 # refusal: close each quote",
 		"-- .env --\nA=1\nB=${C:?} # refusal: required variable C",

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/types"
@@ -21,6 +22,9 @@ func (s *service) environment() {
 			at = s.at("env_file", name)
 		}
 		at.valid(name, validation.IsRelaxedEnvVarName, "name the variable with letters, digits and _")
+		if !utf8.ValidString(value) {
+			at.refuse("the value is not in UTF-8: save its file as UTF-8")
+		}
 		s.remember(at, name+"="+value)
 		e := corev1.EnvVar{Name: name}
 		if isTyped(at, name, value) && !looksSecret(name, value) {

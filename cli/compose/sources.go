@@ -41,6 +41,9 @@ func (r *report) addLayer(from position, path, home string) *source {
 	}
 	s.isLayer = true
 	for _, document := range s.documents {
+		if n := cmp.Or(child(document, "services"), document); n.Kind != yaml.MappingNode && n.Tag != "!reset" {
+			r.refuseAt(position{path, n.Line}, "keys with values must begin here: add them, or remove the empty services or the last ---")
+		}
 		r.checkSpelling(s, document, "")
 		for _, include := range items(child(document, "include")) {
 			r.include(s, include)
