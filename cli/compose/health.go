@@ -89,7 +89,7 @@ func (s *service) lifecycle() {
 	if s.container.ReadinessProbe == nil && s.container.StartupProbe == nil && s.w.kind != job {
 		s.w.minReady = max(s.w.minReady, startSeconds)
 		if rolls {
-			l.PostStart = cmp.Or(l.PostStart, pause(startSeconds))
+			l.PostStart = cmp.Or(l.PostStart, pause(min(startSeconds, grace))) // the API allows no longer pause
 		}
 	}
 	s.pod.TerminationGracePeriodSeconds, s.container.Lifecycle = &grace, unlessZero(l)
