@@ -17,6 +17,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server/backup"
@@ -31,7 +32,8 @@ func newSnapshot() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotList(), newSnapshotDrill(), newDrillChild())
+	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotRestoreImages(), newSnapshotList())
+	addDrill(cmd)
 	return cmd
 }
 
@@ -44,30 +46,30 @@ func oneFile(cmd *cobra.Command, args []string) error {
 }
 
 // backupClient makes a client that shows its progress in bar.
-func backupClient(c *client.Client, bar *progressBar) *backup.Client {
+func backupClient(c *client.Client, bar *progress.Bar) *backup.Client {
 	v := backup.NewClient(c)
-	v.Progress = bar.show
-	v.Repeating = func(cause error) { bar.note("the restore begins again: " + cause.Error()) }
+	v.Progress = bar.Show
+	v.Repeating = func(cause error) { bar.Note("the restore begins again: " + cause.Error()) }
 	return v
 }
 
 // readBackup calls read with the content of a file or of an object in S3, and shows the progress as step.
 func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read func(io.Reader) error) error {
-	bar := newProgressBar(cmd.ErrOrStderr())
-	defer bar.end()
-	return backup.Fetch(cmd.Context(), store, source, bar.show, func(path string) error {
+	bar := progress.New(cmd.ErrOrStderr())
+	defer bar.End()
+	return backup.Fetch(cmd.Context(), store, source, bar.Show, func(path string) error {
 		f, err := os.Open(path)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		return read(backup.Progress(bar.show).File(step, f))
+		return read(backup.Progress(bar.Show).File(step, f))
 	})
 }
 
 func newSnapshotSave() *cobra.Command {
 	var store s3.Config
-	var kubeconfig string
+	var kubeconfig, images string
 	var plain, force bool
 	cmd := &cobra.Command{
 		Use:   "save FILE",
@@ -80,20 +82,21 @@ With --plain it is not sealed: the file shows all Secrets.`,
 		Args: oneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
-				bar := newProgressBar(cmd.ErrOrStderr())
+				bar := progress.New(cmd.ErrOrStderr())
 				h, err := backupClient(c, bar).SaveTo(cmd.Context(), store, args[0], plain, force)
-				if bar.end(); err != nil {
+				if bar.End(); err != nil {
 					return err
 				}
 				if h.Key != "" {
 					markSaved(cmd, c, h.Key)
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %d objects at revision %d, %s\n", args[0], h.Objects, h.Revision, sealedBy(h))
-				return err
+				return errors.Join(err, saveImages(cmd, c, store, images))
 			})
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)
+	cmd.Flags().StringVar(&images, "images", "", "`folder` or s3://BUCKET/FOLDER that gets the files of pushed images, unencrypted; backups can share it")
 	cmd.Flags().BoolVar(&plain, "plain", false, "do not seal the file")
 	cmd.Flags().BoolVar(&force, "force", false, "replace a file that is there")
 	s3Flags(cmd, &store)
@@ -214,12 +217,12 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 			}
 			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
 				var a backup.Answer
-				bar := newProgressBar(cmd.ErrOrStderr())
-				err := backup.Fetch(cmd.Context(), store, args[0], bar.show, func(path string) (err error) {
+				bar := progress.New(cmd.ErrOrStderr())
+				err := backup.Fetch(cmd.Context(), store, args[0], bar.Show, func(path string) (err error) {
 					a, err = backupClient(c, bar).Restore(cmd.Context(), path, ring)
 					return err
 				})
-				if bar.end(); err != nil {
+				if bar.End(); err != nil {
 					return err
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored %d objects of revision %d, kept %d; the cluster's revision was %d and is %d\n",

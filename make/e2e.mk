@@ -9,7 +9,7 @@ KILLS       ?= 50
 E2E = HOLT_TEST_ROOT=1 go test -count=1 -p 2 -timeout $(E2E_TIMEOUT)
 
 # The browser takes all cores, so its tests run after the others.
-e2e: build available-releases images kubectl helm operator csi devices test-packages postgresql alerts browser ## clusters of several hosts on this machine, and a short chaos run
+e2e: build available-releases images kubectl helm operator csi devices distribution test-packages postgresql alerts browser ## clusters of several hosts on this machine, and a short chaos run
 	$(E2E) $$(go list ./e2e/... | grep -v '/e2e/console$$')
 	$(E2E) ./e2e/console
 	@for release in $(RELEASED); do \
@@ -20,12 +20,19 @@ e2e-long: build images kubectl test-packages ## the long forms of the tests of s
 	HOLT_STARVED_FOR=10m HOLT_POWER_CUTS=50 HOLT_PARTITIONS=20 HOLT_BACKUP_MB=200 HOLT_FULL_LIMITS=. \
 		$(E2E) -parallel 1 -v -run '^Test(StarvedServers|PowerCut|OneWriter|LargeBackup|ANamespaceHarmsOnlyItself)$$' ./e2e
 
+e2e-deploy: build images kubectl test-packages postgresql ## holt deploy, also of the guestbook: built by Podman, with HTTPS, and updated under load
+	$(call install,podman crun python3-pip python3-pg8000)
+	HOLT_GUESTBOOK=1 $(E2E) -v -run '^TestDeploy' ./e2e
+
 e2e-agents: AGENTS = 100
 e2e-agents: build images kubectl test-packages ## AGENTS=100 real agents: pods talk, a killed host is noticed, no other is lost in FOR=10m
 	HOLT_AGENTS=$(AGENTS) HOLT_AGENTS_FOR=$(FOR) $(E2E) -v -run '^TestManyAgents$$' ./e2e
 
 helm:
 	cd e2e/programs/helm && go build -ldflags '-s -w' -o $(CURDIR)/bin/helm helm.sh/helm/v4/cmd/helm
+
+distribution:
+	go -C e2e/programs/distribution build -ldflags '-s -w' -o $(CURDIR)/bin/distribution github.com/opencontainers/distribution-spec/conformance
 
 operator:
 	cd e2e/programs/operator && go build -ldflags '-s -w' -o $(CURDIR)/bin/operator .
