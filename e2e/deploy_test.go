@@ -42,9 +42,11 @@ const postgresEntrypoint = `echo "$POSTGRES_PASSWORD" >/tmp/password
 [ -d "$PGDATA" ] || { initdb -N -E UTF8 --pwfile=/tmp/password && echo 'host all all all password' >>"$PGDATA/pg_hba.conf"; }
 exec postgres -c 'listen_addresses=*'`
 
-// TestDeployGuestbook builds the example with Podman, and puts it online. Images of Debian's files stand in for the public images.
+// TestDeployGuestbook builds the example with Podman or Buildah, and puts it online.
+// Images of Debian's files stand in for the public images.
 func TestDeployGuestbook(t *testing.T) {
-	if os.Getenv("HOLT_GUESTBOOK") == "" {
+	engine := os.Getenv("HOLT_GUESTBOOK_ENGINE")
+	if engine == "" {
 		t.Skip("make e2e-deploy runs it")
 	}
 	sideBySide(t, long)
@@ -52,7 +54,7 @@ func TestDeployGuestbook(t *testing.T) {
 	g := newGuestbook(t, c)
 	deploy := func(want ...string) {
 		t.Helper()
-		out := g.run(programs.Holt, "deploy", "--yes", "--engine=podman", "examples/guestbook")
+		out := g.run(programs.Holt, "deploy", "--yes", "--engine="+engine, "examples/guestbook")
 		if i := slices.IndexFunc(want, func(text string) bool { return !strings.Contains(out, text) }); i >= 0 {
 			t.Fatalf("the output lacks %q", want[i])
 		}

@@ -20,9 +20,10 @@ e2e-long: build images kubectl test-packages ## the long forms of the tests of s
 	HOLT_STARVED_FOR=10m HOLT_POWER_CUTS=50 HOLT_PARTITIONS=20 HOLT_BACKUP_MB=200 HOLT_FULL_LIMITS=. \
 		$(E2E) -parallel 1 -v -run '^Test(StarvedServers|PowerCut|OneWriter|LargeBackup|ANamespaceHarmsOnlyItself)$$' ./e2e
 
-e2e-deploy: build images kubectl test-packages postgresql ## holt deploy, also of the guestbook: built by Podman, with HTTPS, and updated under load
-	$(call install,podman crun python3-pip python3-pg8000)
-	HOLT_GUESTBOOK=1 $(E2E) -v -run '^TestDeploy' ./e2e
+e2e-deploy: ENGINE = podman
+e2e-deploy: build images kubectl test-packages postgresql ## holt deploy, also of the guestbook: built by ENGINE=podman or buildah, with HTTPS, and updated under load
+	$(call install,podman buildah crun python3-pip python3-pg8000)
+	HOLT_GUESTBOOK_ENGINE=$(ENGINE) $(E2E) -v -run '^TestDeploy' ./e2e
 
 e2e-agents: AGENTS = 100
 e2e-agents: build images kubectl test-packages ## AGENTS=100 real agents: pods talk, a killed host is noticed, no other is lost in FOR=10m
