@@ -38,7 +38,7 @@ func (a *Applier) Do(ctx context.Context, r client.Request, out any) error {
 		if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 			return status.ErrStatus.Code == http.StatusTooManyRequests || apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err), err
 		}
-		return err != nil && len(a.resources) > 0, err
+		return err != nil && !errors.Is(err, client.ErrLogin) && len(a.resources) > 0, err
 	})
 }
 

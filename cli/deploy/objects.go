@@ -101,10 +101,10 @@ func mountedClaims(u object) (all []key) {
 	return all
 }
 
-func hasCondition(u object, kind, status string) bool {
+func hasCondition(u object, kind string) bool {
 	return slices.ContainsFunc(field[[]any](u, "status.conditions"), func(item any) bool {
 		c, _ := item.(map[string]any)
-		return c["type"] == kind && c["status"] == status
+		return c["type"] == kind && c["status"] == "True"
 	})
 }
 

@@ -38,7 +38,7 @@ type waiter struct {
 	last                    observation
 	readySince, faultySince time.Time
 	updated                 int64
-	why                     diagnosis.Diagnosis // the last diagnosis with a finding, or else the first
+	why                     diagnosis.Diagnosis // explains a failure
 	told                    map[string]bool
 }
 
@@ -82,7 +82,8 @@ func (w *waiter) update(o observation) {
 	if o.faulty && w.faultySince.IsZero() {
 		w.faultySince = time.Now()
 	}
-	if w.last = o; len(o.why.Findings) > 0 || w.why.Object == "" {
+	betweenCrashes := hasError(w.why) && !hasError(o.why) && o.restarts > 0
+	if w.last = o; !o.ready && !betweenCrashes {
 		w.why = o.why
 	}
 }
@@ -135,7 +136,11 @@ func (r *run) diagnose(ctx context.Context, u object) (o observation, ok bool) {
 	if err != nil {
 		d = diagnosis.Diagnosis{Object: apply.Name(u), State: "has no diagnosis: " + diagnosis.OneLine(err.Error(), diagnosis.MaxText)}
 	}
-	return observation{why: d, faulty: len(d.Findings) > 0 && d.Findings[0].Severity == diagnosis.Error}, err == nil
+	return observation{why: d, faulty: hasError(d)}, err == nil
+}
+
+func hasError(d diagnosis.Diagnosis) bool {
+	return len(d.Findings) > 0 && d.Findings[0].Severity == diagnosis.Error
 }
 
 func names(pending []*waiter) string {

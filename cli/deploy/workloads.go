@@ -181,14 +181,14 @@ func rolledOut(u object) bool {
 		want = count("desiredNumberScheduled")
 		return count("numberAvailable") >= want && (onDelete || count("updatedNumberScheduled") >= want)
 	case is(u, jobKind):
-		return field[bool](u, "spec.suspend") || hasCondition(u, "Complete", "True")
+		return field[bool](u, "spec.suspend") || hasCondition(u, "Complete")
 	}
-	return hasCondition(u, "Ready", "True") || field[string](u, "status.phase") == string(corev1.PodSucceeded)
+	return hasCondition(u, "Ready") || field[string](u, "status.phase") == string(corev1.PodSucceeded)
 }
 
+// hasFailed holds only for Jobs and pods. A Deployment's exceeded deadline may be that of an earlier deploy.
 func hasFailed(u object) bool {
-	return hasCondition(u, "Failed", "True") || hasCondition(u, "Progressing", "False") && observed(u) ||
-		field[string](u, "status.phase") == string(corev1.PodFailed)
+	return hasCondition(u, "Failed") || field[string](u, "status.phase") == string(corev1.PodFailed)
 }
 
 func (r *run) readWorkload(ctx context.Context, live object) (w workload, err error) {

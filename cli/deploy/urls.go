@@ -1,0 +1,117 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/utils/ptr"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/sites/ingress"
+)
+
+func (r *run) printURLs(ctx context.Context) {
+	for _, u := range r.public() {
+		var urls []string
+		switch live, err := r.cluster.Get(ctx, u); {
+		case live == nil:
+			r.say("  the address of %s cannot be read: %v", apply.Name(u), err)
+		case is(live, serviceKind):
+			urls = serviceURLs(live)
+		case is(live, ingressKind):
+			urls = ingressURLs(live)
+		case is(live, routeKind):
+			urls = r.routeURLs(ctx, live)
+		}
+		slices.Sort(urls)
+		for _, url := range slices.Compact(urls) {
+			r.say("  %s  (%s)", url, apply.Name(u))
+		}
+	}
+}
+
+func formatURL(scheme, host string, port int32) string {
+	scheme = strings.ToLower(scheme)
+	return scheme + "://" + strings.TrimSuffix(net.JoinHostPort(host, fmt.Sprint(port)), map[string]string{"http": ":80", "https": ":443"}[scheme])
+}
+
+// serviceURLs guesses HTTP from the usual ports.
+func serviceURLs(live object) (all []string) {
+	usual := map[int32]string{80: "http", 3000: "http", 5000: "http", 8000: "http", 8080: "http", 443: "https", 8443: "https"}
+	for _, p := range typed[corev1.Service](live.Object).Spec.Ports {
+		scheme := string(p.Protocol)
+		if p.Protocol == corev1.ProtocolTCP {
+			scheme = cmp.Or(usual[p.TargetPort.IntVal], usual[p.Port], scheme)
+		}
+		for _, address := range loadBalancerAddresses(live) {
+			all = append(all, formatURL(scheme, address, p.Port))
+		}
+	}
+	return all
+}
+
+func ingressURLs(live object) (all []string) {
+	in := typed[networkingv1.Ingress](live.Object)
+	hosts := ingress.Hosts(in)
+	if len(hosts) == 0 {
+		hosts = loadBalancerAddresses(live)
+	}
+	for _, host := range hosts {
+		covers := func(t networkingv1.IngressTLS) bool {
+			return len(t.Hosts) == 0 || slices.ContainsFunc(t.Hosts, func(pattern string) bool { return matchesHost(pattern, host) })
+		}
+		if slices.ContainsFunc(in.Spec.TLS, covers) {
+			all = append(all, formatURL("https", host, 443))
+		} else {
+			all = append(all, formatURL("http", host, 80))
+		}
+	}
+	return all
+}
+
+func matchesHost(pattern, host string) bool {
+	suffix, wildcard := strings.CutPrefix(pattern, "*")
+	return pattern == host || wildcard && strings.HasSuffix(host, suffix)
+}
+
+// routeURLs returns only the hosts if the user may not read the Gateway.
+func (r *run) routeURLs(ctx context.Context, live object) (all []string) {
+	for _, parent := range typed[gatewayv1.HTTPRoute](live.Object).Spec.ParentRefs {
+		namespace := cmp.Or(string(ptr.Deref(parent.Namespace, "")), live.GetNamespace())
+		stored, _ := r.cluster.Get(ctx, newObject(gatewayKind, namespace, string(parent.Name)))
+		if stored == nil {
+			all = append(all, occupies(live)...)
+			continue
+		}
+		gateway := typed[gatewayv1.Gateway](stored.Object)
+		for _, l := range gateway.Spec.Listeners {
+			if strings.HasPrefix(string(l.Protocol), "HTTP") && ptr.Deref(parent.SectionName, l.Name) == l.Name && ptr.Deref(parent.Port, l.Port) == l.Port {
+				all = append(all, listenerURLs(gateway, l, occupies(live))...)
+			}
+		}
+	}
+	return all
+}
+
+func listenerURLs(gateway *gatewayv1.Gateway, l gatewayv1.Listener, hosts []string) (all []string) {
+	switch {
+	case len(hosts) > 0:
+	case l.Hostname != nil:
+		hosts = []string{string(*l.Hostname)}
+	case len(gateway.Status.Addresses) > 0:
+		hosts = []string{gateway.Status.Addresses[0].Value}
+	}
+	for _, host := range hosts {
+		if matchesHost(string(ptr.Deref(l.Hostname, "*")), host) {
+			all = append(all, formatURL(string(l.Protocol), host, l.Port))
+		}
+	}
+	return all
+}
