@@ -1,0 +1,155 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/plan"
+)
+
+// compare labels the objects, and looks at their stored versions.
+func (r *run) compare(ctx context.Context) error {
+	for _, u := range r.objects() {
+		live, err := r.cluster.Get(ctx, u)
+		if err != nil {
+			return fmt.Errorf("%s: %w", apply.Name(u), err)
+		}
+		if err := r.label(u, live); err != nil {
+			return err
+		}
+		if live == nil {
+			r.created = append(r.created, u)
+			continue
+		}
+		switch k := keyOf(u); {
+		case r.mustReplace(ctx, u, live):
+			r.replaced[k] = live
+		case live.GetDeletionTimestamp() != nil:
+			return fmt.Errorf("%s is being deleted: deploy again when it is gone", k)
+		case is(u, apply.Namespace):
+			r.skipped[k] = r.skipsNamespace(ctx, u, live)
+		case r.record.ready[k.String()] == "" && isWorkload(live) && rolledOut(live): // kubectl, or an interrupted deploy, has applied it
+			w, err := r.readWorkload(ctx, live)
+			if err != nil {
+				return err
+			}
+			r.rememberReady(w)
+		}
+	}
+	return nil
+}
+
+// label makes an object part of the project. Projects may share only Namespaces and definitions, which keep their first label.
+func (r *run) label(u, live object) error {
+	id := r.record.id()
+	if live != nil {
+		id = cmp.Or(live.GetLabels()[partOfLabel], id)
+	}
+	if id != r.record.id() && !is(u, apply.Namespace, apply.Definition) {
+		return fmt.Errorf("%s belongs to another project, not to %s: choose another namespace with -n, give that project's --name, "+
+			"or remove the object's label %s", keyOf(u), r.project.name, partOfLabel)
+	}
+	u.SetLabels(labels.Merge(u.GetLabels(), labels.Set{partOfLabel: id}))
+	return nil
+}
+
+// skipsNamespace reports whether a stored Namespace stays as it is. A mere name in the files must not remove an administrator's labels.
+func (r *run) skipsNamespace(ctx context.Context, u, live object) bool {
+	onlyName := len(u.GetLabels()) == 1 && len(u.GetAnnotations()) == 0
+	if r.project.compose != nil || onlyName && live.GetLabels()[partOfLabel] != r.record.id() {
+		return true
+	}
+	err := r.cluster.DryRun(ctx, u)
+	if apierrors.IsForbidden(err) {
+		r.say("Note: %s stays as it is: %v", keyOf(u), err)
+	}
+	return apierrors.IsForbidden(err)
+}
+
+// mustReplace finds the changes that the API allows only for a new object, and that lose no data.
+func (r *run) mustReplace(ctx context.Context, u, live object) bool {
+	headless := func(u object) bool { return field[string](u, "spec.clusterIP") == corev1.ClusterIPNone }
+	switch kindOf(u) {
+	case jobKind:
+		return hasFailed(live) || live.GetDeletionTimestamp() != nil || apierrors.IsInvalid(r.cluster.DryRun(ctx, u))
+	case serviceKind:
+		return headless(u) != headless(live)
+	}
+	return false
+}
+
+func (r *run) showPlan(ctx context.Context) error {
+	report, err := r.fetchPlan(ctx)
+	if err != nil {
+		return err
+	}
+	for i, o := range report.Objects {
+		for k := range r.replaced {
+			if o.Action == plan.Create && o.Kind == k.kind.Kind && o.Namespace == k.namespace && o.Name == k.name {
+				report.Objects[i].Action = "replace"
+			}
+		}
+	}
+	report.Objects = append(report.Objects, r.plannedLeftovers()...)
+	r.say("The plan for the project %s:", r.project.name)
+	if err := report.Print(r.Out); err != nil {
+		return err
+	}
+	// A pod that waits in a plan may get a node in the cluster, where Jobs finish and drivers create volumes.
+	refused := slices.ContainsFunc(report.Objects, func(o plan.Object) bool { return o.Action == plan.Refused })
+	if refused || len(report.Blocked) > 0 || r.DryRun && !report.Succeeds() {
+		return errors.New("the deploy would not succeed: see the reasons above")
+	}
+	return r.checkOutage(report.Pods)
+}
+
+// checkOutage keeps a deploy from stopping a service whose new pod has no node in the plan.
+func (r *run) checkOutage(pods []plan.Pod) error {
+	for _, u := range r.objects() {
+		would := func(action plan.Action) bool {
+			return slices.ContainsFunc(pods, func(p plan.Pod) bool {
+				suffix, ok := strings.CutPrefix(p.Name, u.GetName()+"-")
+				return ok && strings.Count(suffix, "-") == 1 && p.Namespace == u.GetNamespace() && p.Action == action
+			})
+		}
+		if isRecreated(u) && would(plan.End) && would(plan.Wait) && !would(plan.Create) {
+			return fmt.Errorf("%s would stop, and its new pod would get no node: remove the reason above, or scale it to 0 first", apply.Name(u))
+		}
+	}
+	return nil
+}
+
+func (r *run) fetchPlan(ctx context.Context) (report plan.Report, err error) {
+	request := plan.Request{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adopted}
+	for _, u := range append(r.objects(), r.record.object()) {
+		raw, err := u.MarshalJSON()
+		if err != nil {
+			return report, err
+		}
+		if !r.skipped[keyOf(u)] {
+			request.Objects = append(request.Objects, raw)
+		}
+	}
+	for _, old := range r.replaced {
+		request.Replace = append(request.Replace, old.GetUID())
+	}
+	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: plan.Path, Body: request}, &report)
+	if apierrors.IsNotFound(err) {
+		err = errors.New("the server is too old for holt deploy: upgrade it")
+	}
+	report.Objects = slices.DeleteFunc(report.Objects, func(o plan.Object) bool {
+		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != plan.Refused
+	})
+	return report, err
+}
