@@ -13,11 +13,14 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/server/diagnosis"
 )
 
 const (
 	// issueTime is how long a CA may take before a missing certificate is a fault.
 	issueTime = 2 * time.Minute
+	// orderTime is how long the leader may take to begin an order. Until then a site looks as if ACME were off.
+	orderTime = 5 * time.Second
 	// maxAddresses bounds the lines for one port, because every node may serve it.
 	maxAddresses = 3
 )
@@ -67,6 +70,9 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 		return observation{}, cmp.Or(err, errors.New("it was deleted meanwhile"))
 	}
 	o, diagnosed := r.diagnose(ctx, live)
+	if o.faulty && !slices.ContainsFunc(o.why.Findings, stopsSite) {
+		o.faulty, o.steady = false, orderTime
+	}
 	hasAddress := len(loadBalancerAddresses(live)) > 0
 	if is(live, serviceKind) { // a published port need not be in use
 		o.ready = hasAddress
@@ -80,6 +86,11 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 	}
 	o.faulty = !o.ready
 	return o, nil
+}
+
+// stopsSite is false for a warning, and for a site that is served with a self-signed certificate because ACME is off.
+func stopsSite(f diagnosis.Finding) bool {
+	return f.Severity == diagnosis.Error && !strings.Contains(f.Next, "turn ACME on")
 }
 
 func loadBalancerAddresses(live object) (all []string) {
