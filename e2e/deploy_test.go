@@ -27,6 +27,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/acmetest"
+	"github.com/holt-project/holt/internal/testkit/enginetest"
 )
 
 // TestDeploy runs holt deploy with the example images, so it needs no engine.
@@ -123,27 +124,18 @@ type guestbook struct {
 }
 
 func newGuestbook(t *testing.T, c *harness.Cluster) guestbook {
-	dir, err := os.MkdirTemp("", "guestbook") // Podman refuses a long path
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Must(t, os.RemoveAll(dir)) })
+	dir := t.TempDir()
+	enginetest.Install(t, dir)
 	testkit.Must(t, os.CopyFS(filepath.Join(dir, "examples/guestbook"), os.DirFS(filepath.Join(programs.Examples, "guestbook"))))
-	g := guestbook{t, dir, append(os.Environ(), "KUBECONFIG="+c.Local.Kubeconfig(), "SITE=guestbook.test", "DB_PASSWORD=secret", "BUILDAH_ISOLATION=chroot")}
-	for variable, settings := range map[string]string{
-		"CONTAINERS_STORAGE_CONF":    "[storage]\ndriver = 'vfs'\ngraphroot = 'DIR/images'\nrunroot = 'DIR/run'",
-		"CONTAINERS_CONF":            "[engine]\ntmp_dir = 'DIR/tmp'\nevents_logger = 'none'\ncgroup_manager = 'cgroupfs'\nlock_type = 'file'",
-		"CONTAINERS_REGISTRIES_CONF": "[[registry]]\nlocation = 'docker.io'\nblocked = true",
-	} {
-		file := filepath.Join(dir, variable)
-		testkit.Must(t, os.WriteFile(file, []byte(strings.ReplaceAll(settings, "DIR", dir)), 0o600))
-		g.env = append(g.env, variable+"="+file)
-	}
+	g := guestbook{t, dir, append(os.Environ(), "KUBECONFIG="+c.Local.Kubeconfig(), "SITE=guestbook.test", "DB_PASSWORD=secret",
+		"PATH="+dir+":"+os.Getenv("PATH"))}
 	python, err := debianimage.Python()
 	testkit.Must(t, err)
 	python.Uncompressed = true
 	testkit.Must(t, debianimage.Refresh(filepath.Join(dir, "python.tar"), python))
 	// The archive has no history, which the base of a build needs. Squashing writes one.
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM oci-archive:python.tar\nWORKDIR /"), 0o600))
-	g.run("podman", "build", "--squash-all", "--tag=docker.io/library/python:3-slim", ".")
+	g.run("./podman", "build", "--squash-all", "--tag=docker.io/library/python:3-slim", ".")
 	return g
 }
 

@@ -10,10 +10,11 @@ import (
 	"github.com/holt-project/holt/internal/testkit/enginetest"
 )
 
-// TestPushPage types the commands of docs/workloads/push.md, with the real Podman.
+// TestPushPage types the commands of docs/workloads/push.md and docs/operate/registry.md, with the real Podman.
 func TestPushPage(t *testing.T) {
 	sideBySide(t, medium)
-	page := openPage(t, ownCluster(t, harness.Size{Servers: 1, Agents: 1}), "workloads/push.md")
+	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1})
+	page := openPage(t, c, "workloads/push.md")
 	enginetest.Install(t, page.dir)
 	write := func(name, text string) {
 		testkit.Must(t, os.WriteFile(filepath.Join(page.dir, name), []byte(text), 0o600))
@@ -27,4 +28,8 @@ func TestPushPage(t *testing.T) {
 	page.typeSection("Sources", "Sent 0 of 3 layers", "holt.local/default/shop:2@", "holt.local/kube-public/shop:3@")
 	page.typeSection("Other clients", "Login Succeeded")
 	page.typeLine("kubectl set image deployment/shop shop=holt.local/default/shop:4 && kubectl rollout status deployment/shop")
+
+	page = openPage(t, c, "operate/registry.md")
+	page.typeSection("List and delete images", "holt.local/default/shop:1", `"shop:2" deleted`)
+	page.typeSection("Backups", "images holds all", "the cluster holds all")
 }
