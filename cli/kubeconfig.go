@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -11,54 +13,130 @@ import (
 
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/membership"
 )
 
+// kubeconfigOptions are the flags of holt kubeconfig.
+type kubeconfigOptions struct {
+	user                kubeconfig.User
+	grant               kubeconfig.Grant
+	admin, server, file string
+	hosts               []string
+}
+
 func newKubeconfig() *cobra.Command {
-	var user kubeconfig.User
-	var admin, server, file string
+	var o kubeconfigOptions
 	cmd := &cobra.Command{
 		Use:   "kubeconfig --user NAME",
 		Short: "Make a kubeconfig for a user",
 		Long: `Make a kubeconfig for a user. The key is made on this machine, and the cluster signs its certificate.
 
-The user has the rights that roles give to the name and the groups. holt revoke invalidates all certificates of a name.`,
-		Args: cobra.NoArgs,
+The user has the rights that roles give to the name and the groups; --role adds one. holt revoke invalidates all
+certificates of a name. The file names all servers of --kubeconfig, unless you give --address or --server.`,
+		Example: "  ssh root@SERVER holt kubeconfig --user ann --role cluster-admin --address SERVER > ann.kubeconfig",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := user.Validate(); err != nil {
+			if err := o.validate(cmd); err != nil {
 				return err
 			}
-			if _, err := join.URL(server); server != "" && (err != nil || !strings.HasPrefix(server, "https://")) {
-				return fmt.Errorf("--server %q: write https://HOST:PORT", server)
-			}
-			if _, err := os.Lstat(file); err == nil {
-				return fmt.Errorf("--file %s exists: choose another name, or move that file aside", file)
-			}
-			c, err := connect(cmd.Context(), admin)
+			content, err := o.issue(cmd)
 			if err != nil {
 				return err
 			}
-			defer c.Close()
-			if err := membership.CheckNotRevoked(cmd.Context(), c, user.Name); err != nil {
-				return err
-			}
-			id, err := user.Issue(cmd.Context(), c)
-			if err != nil {
-				return err
-			}
-			if server = cmp.Or(server, c.Servers()[0]); file != "" {
-				return id.SaveKubeconfig(file, server, user.Name)
-			}
-			_, err = cmd.OutOrStdout().Write(id.Kubeconfig(server, user.Name))
-			return err
+			return o.write(cmd.OutOrStdout(), content)
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&user.Name, "user", "", "name of the user")
-	f.StringSliceVar(&user.Groups, "group", nil, "groups of the user")
-	f.DurationVar(&user.Lifetime, "ttl", 30*24*time.Hour, "how long the certificate is valid, from 10m to 8760h")
-	f.StringVar(&server, "server", "", "URL at which the user reaches the API (default: that of --kubeconfig)")
-	f.StringVar(&file, "file", "", "new file to write, with mode 0600 (default: the standard output)")
-	f.StringVar(&admin, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+	f.StringVar(&o.user.Name, "user", "", "name of the user")
+	f.StringSliceVar(&o.user.Groups, "group", nil, "groups of the user")
+	f.DurationVar(&o.user.Lifetime, "ttl", 30*24*time.Hour, "how long the certificate is valid, from 10m to 8760h")
+	f.StringVar(&o.grant.Role, "role", "", "ClusterRole to give to the user, such as cluster-admin, admin, edit or view")
+	f.StringVarP(&o.grant.Namespace, "namespace", "n", "", "the file's default namespace; --role then holds only there")
+	f.StringSliceVar(&o.hosts, "address", nil, "each HOST[:PORT] at which the user reaches a server; it need not be in the server's certificate")
+	f.StringVar(&o.server, "server", "", "the only URL at which the user reaches the API; its host must be in the servers' certificates")
+	f.StringVar(&o.file, "file", "", "new file to write, with mode 0600 (default: the standard output)")
+	f.StringVar(&o.admin, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+	cmd.MarkFlagsMutuallyExclusive("address", "server")
 	return cmd
+}
+
+func (o *kubeconfigOptions) validate(cmd *cobra.Command) error {
+	if err := cmp.Or(o.user.Validate(), o.grant.Validate()); err != nil {
+		return err
+	}
+	// An unset variable in a script must not widen the role to the whole cluster.
+	for _, name := range []string{"namespace", "role"} {
+		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
+			return fmt.Errorf("--%s is empty: give a name, or leave the flag out", name)
+		}
+	}
+	if _, err := os.Lstat(o.file); err == nil {
+		return fmt.Errorf("--file %s exists: choose another name, or move that file aside", o.file)
+	}
+	return nil
+}
+
+// addresses returns no URLs if the flags name none.
+func (o *kubeconfigOptions) addresses() (a kubeconfig.Addresses, err error) {
+	switch {
+	case o.hosts != nil:
+		if a, err = kubeconfig.ParseAddresses(o.hosts); err != nil {
+			return a, fmt.Errorf("--address: %w", err)
+		}
+	case o.server != "":
+		if _, err := join.URL(o.server); err != nil || !strings.HasPrefix(o.server, "https://") {
+			return a, fmt.Errorf("--server %q: write https://HOST:PORT", o.server)
+		}
+		a.URLs = []string{o.server}
+	}
+	return a, nil
+}
+
+// issue binds the role last, so a refused certificate leaves no rights behind.
+func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
+	ctx := cmd.Context()
+	addresses, err := o.addresses()
+	if err != nil {
+		return nil, err
+	}
+	admin, err := kubeconfig.Load(o.admin)
+	if err != nil {
+		return nil, err
+	}
+	if addresses.URLs == nil {
+		addresses = admin.Addresses()
+	}
+	c, err := admin.ConnectAll(ctx, "holt/"+version)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	if err := membership.CheckNotRevoked(ctx, c, o.user.Name); err != nil {
+		return nil, err
+	}
+	id, err := o.user.Issue(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if o.grant.Role != "" {
+		binding, err := o.grant.Bind(ctx, c, o.user.Name)
+		if err != nil {
+			return nil, err
+		}
+		cmd.PrintErrf("%s has the role by %s.\nThe kubeconfig leads to %s, and expires on %s.\n", o.user.Name, binding,
+			strings.Join(addresses.URLs, ", "), time.Now().Add(o.user.Lifetime).Format(time.DateOnly))
+	}
+	return addresses.Kubeconfig(id, o.user.Name, o.grant.Namespace)
+}
+
+func (o *kubeconfigOptions) write(out io.Writer, content []byte) error {
+	if o.file == "" {
+		_, err := out.Write(content)
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(o.file), 0o700); err != nil {
+		return err
+	}
+	return datadir.WriteFile(o.file, content)
 }

@@ -1,0 +1,66 @@
+package kubeconfig
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+)
+
+// apiName is in the certificate of every server. The cluster gives it to no agent.
+const apiName = "kubernetes.default.svc"
+
+// Addresses says where a new kubeconfig reaches the API.
+type Addresses struct {
+	// URLs is not empty. kubectl uses only the first URL.
+	URLs []string
+	// ServerName is the name that clients expect in a server's certificate. Empty means the URL's host.
+	ServerName string
+}
+
+// Addresses returns the addresses that ConnectAll uses.
+func (c *Context) Addresses() Addresses { return Addresses{c.servers, c.cluster.TLSServerName} }
+
+// ParseAddresses takes hosts with optional ports. They need not be in a certificate, so they may belong to a NAT or a tunnel.
+func ParseAddresses(hosts []string) (Addresses, error) {
+	a := Addresses{ServerName: apiName}
+	if len(hosts) == 0 {
+		return a, errors.New("name at least one HOST[:PORT]")
+	}
+	for _, host := range hosts {
+		url, err := join.URL(strings.TrimSpace(host))
+		if err != nil {
+			return a, err
+		}
+		a.URLs = append(a.URLs, url)
+	}
+	return a, nil
+}
+
+// Kubeconfig returns a user's file, with a context for each URL. The namespace may be empty.
+func (a Addresses) Kubeconfig(id pki.Identity, user, namespace string) ([]byte, error) {
+	plain := id.Kubeconfig(a.URLs[0], user)
+	if len(a.URLs) == 1 && a.ServerName == "" && namespace == "" {
+		return plain, nil
+	}
+	var c v1.Config
+	if err := yaml.Unmarshal(plain, &c); err != nil {
+		return nil, err
+	}
+	c.Clusters, c.Contexts = nil, nil
+	for i, url := range a.URLs {
+		name := primary
+		if i > 0 {
+			name = fmt.Sprint(primary, "-", i+1)
+		}
+		cluster := v1.Cluster{Server: url, TLSServerName: a.ServerName, CertificateAuthorityData: id.AuthorityPEM}
+		c.Clusters = append(c.Clusters, v1.NamedCluster{Name: name, Cluster: cluster})
+		c.Contexts = append(c.Contexts, v1.NamedContext{Name: name, Context: v1.Context{Cluster: name, AuthInfo: user, Namespace: namespace}})
+	}
+	return yaml.Marshal(c)
+}

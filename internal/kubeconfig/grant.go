@@ -1,0 +1,59 @@
+package kubeconfig
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	rbacv1 "k8s.io/api/rbac/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/validate/content"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/client"
+)
+
+// Grant is a ClusterRole for a user. Without a Namespace it holds in the whole cluster.
+type Grant struct{ Role, Namespace string }
+
+// Validate refuses names that no object can have. Both names may be empty.
+func (g Grant) Validate() error {
+	if len(content.IsPathSegmentName(g.Role)) > 0 {
+		return fmt.Errorf("--role %q: name a ClusterRole, such as cluster-admin, admin, edit or view", g.Role)
+	}
+	if g.Namespace != "" && len(content.IsDNS1123Label(g.Namespace)) > 0 {
+		return fmt.Errorf("--namespace %q is not a valid name", g.Namespace)
+	}
+	return nil
+}
+
+// Bind gives the role to the user, and returns the binding as KIND/NAME. It may be repeated.
+func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string, error) {
+	// The API accepts a binding of a role that does not exist.
+	if err := c.Get(ctx, rbacv1.SchemeGroupVersion.WithResource("clusterroles"), "", g.Role, &rbacv1.ClusterRole{}); apierrors.IsNotFound(err) {
+		return "", fmt.Errorf("%w: choose cluster-admin, admin, edit, view, or another role of kubectl get clusterroles", err)
+	}
+	kind := "rolebinding"
+	if g.Namespace == "" {
+		kind = "clusterrolebinding" // it has the same fields
+	}
+	bindings := rbacv1.SchemeGroupVersion.WithResource(kind + "s")
+	name := "holt-kubeconfig:" + strings.ReplaceAll(url.PathEscape(user), "%", "_") + ":" + g.Role
+	role := rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: g.Role}
+	subject := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}
+	err := c.Create(ctx, bindings, &rbacv1.RoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Namespace: g.Namespace, Name: name}, RoleRef: role, Subjects: []rbacv1.Subject{subject},
+	})
+	switch {
+	case apierrors.IsNotFound(err):
+		err = fmt.Errorf("%w: run kubectl create namespace %s", err, g.Namespace)
+	case apierrors.IsAlreadyExists(err):
+		var old rbacv1.RoleBinding
+		if err = c.Get(ctx, bindings, g.Namespace, name, &old); err == nil && (old.RoleRef != role || !slices.Contains(old.Subjects, subject)) {
+			err = fmt.Errorf("the %s %s exists with another user or role: delete it, or choose another name with --user", kind, name)
+		}
+	}
+	return kind + "/" + name, err
+}
