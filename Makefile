@@ -27,6 +27,9 @@ KUBERNETES  := v1.37.2
 SERVERS     ?= 3
 AGENTS      ?= 2
 ARCHES      ?= amd64 arm64
+ALL_CLIENTS := darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
+# A caller who sets ARCHES gets only the packages for Linux.
+CLIENTS     ?= $(if $(filter file,$(origin ARCHES)),$(ALL_CLIENTS))
 
 SHIM       := agent/shim/binary/holt-shim
 SHIM_TAGS  := seccomp,netgo,osusergo
@@ -83,9 +86,9 @@ kubectl: ## bin/kubectl
 CROSS_amd64 := gcc-x86-64-linux-gnu libc6-dev-amd64-cross
 CROSS_arm64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross
 
-dist: build-packages ## bin/dist: an archive, a .deb and an .rpm for each of ARCHES="amd64 arm64"; MINISIGN_KEY=FILE signs them
+dist: build-packages ## bin/dist: packages for ARCHES="amd64 arm64", and CLIENTS for macOS and Windows; MINISIGN_KEY=FILE signs them
 	$(call install,zstd $(if $(MINISIGN_KEY),minisign) $(foreach arch,$(filter-out $(shell go env GOHOSTARCH),$(ARCHES)),$(CROSS_$(arch))))
-	VERSION='$(VERSION)' SHIM_TAGS='$(SHIM_TAGS)' KUBECTL_LDFLAGS='-s -w$(KUBERNETES_VERSION)' packaging/dist.sh $(ARCHES)
+	VERSION='$(VERSION)' SHIM_TAGS='$(SHIM_TAGS)' KUBECTL_LDFLAGS='-s -w$(KUBERNETES_VERSION)' packaging/dist.sh $(ARCHES) $(CLIENTS)
 
 run: build images kubectl ## start a local cluster of SERVERS=3 and AGENTS=2, and apply examples/
 	@if ! bin/holt hosts >/dev/null 2>&1; then \
@@ -119,7 +122,7 @@ down: ## stop the local cluster and remove all that it left
 	bin/holt down
 	rm -f $(KUBECONFIG)
 
-test: test-packages shim lint console-check unit simulate-short conformance-quick e2e ## lint, unit, e2e and a short chaos run; needs root
+test: test-packages shim lint compile-clients console-check unit simulate-short conformance-quick e2e ## lint, unit, e2e and a short chaos run; needs root
 
 include make/unit.mk make/console.mk make/e2e.mk make/vm.mk make/conformance.mk make/bench.mk
 

@@ -42,6 +42,10 @@ lint: ## gofmt, go vet, staticcheck, shellcheck and actionlint
 	@if command -v shellcheck >/dev/null; then $(MAKE) lint-scripts; else $(call without,the shell scripts,shellcheck); fi
 	go -C e2e/programs/linters tool actionlint $(CURDIR)/.github/workflows/*.yaml
 
+# go list -export compiles into the cache, and links nothing.
+compile-clients: ## compile holt for macOS and Windows
+	for client in $(ALL_CLIENTS); do GOOS=$${client%/*} GOARCH=$${client#*/} go list -export -f "$$client compiles" .; done
+
 MEMBERS ?= 1000
 
 gossip-scale: ## gossip with MEMBERS=1000 members in virtual time: all join, a killed member is missed, no other is lost

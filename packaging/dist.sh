@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# dist.sh ARCH... builds the release into bin/dist. `make dist` calls it, and sets VERSION, SHIM_TAGS and KUBECTL_LDFLAGS.
+# dist.sh TARGET... builds the release into bin/dist. `make dist` calls it, and sets VERSION, SHIM_TAGS and KUBECTL_LDFLAGS.
+# A target is an architecture of Linux, or SYSTEM/ARCH of a client.
 # MINISIGN_KEY may name a secret key of minisign. Then each binary and each file of the release gets a signature.
 set -euo pipefail
 cd "$(dirname "$(realpath "$0")")/.."
@@ -8,8 +9,9 @@ export LC_ALL=C GOOS=linux GOAMD64=v1 GOARM64=v8.0
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(if [ -e .git ]; then git log -1 --format=%ct; else stat -c %Y go.mod; fi)}
 export SOURCE_DATE_EPOCH
 declare -A triplets=([amd64]=x86_64-linux-gnu [arm64]=aarch64-linux-gnu)
-for arch in "${@:-none}"; do
-	[ -n "${triplets[$arch]:-}" ] || { echo "make dist: ARCHES has \"$arch\"; use amd64, arm64 or both" >&2; exit 2; }
+for target in "${@:-none}"; do
+	[[ $target =~ ^(darwin/|windows/)?(amd64|arm64)$ ]] ||
+		{ echo "make dist: \"$target\" is unknown; ARCHES takes amd64 and arm64, and CLIENTS takes darwin/ARCH and windows/ARCH" >&2; exit 2; }
 done
 key=${MINISIGN_KEY:-}
 if [ -n "$key" ] && ! [[ -f $key && -r $key ]]; then
@@ -37,11 +39,9 @@ sign() {
 	[ -z "$key" ] || minisign -S -H -s "$key" -t "holt $VERSION" -m "$@"
 }
 
-build() (
-	arch=$1 dir=$work/$1
-	mkdir -p "$dir"
-	rm -f "$dir/holt.minisig"
-	export GOARCH=$arch
+# build_shim ARCH FOLDER also sets libraries, the flags with the versions of the shim's C libraries.
+build_shim() {
+	local arch=$1 dir=$2
 	if [ "$arch" = "$(go env GOHOSTARCH)" ]; then
 		libc=libc6-dev seccomp=$(dpkg-query -W -f '${Version}' "libseccomp-dev:$arch")
 	else
@@ -52,21 +52,33 @@ build() (
 	fi
 	# The build ID of a program with cgo would depend on the compiler's folders.
 	CGO_ENABLED=1 go build -tags "$SHIM_TAGS" -ldflags '-s -w -buildid= -extldflags -static' -o "$dir/holt-shim" ./agent/shim
+	libc=$(dpkg-query -W -f '${Version}\n' "$libc" | sed -n 1p)
+	libraries=(-glibc "$libc" -libseccomp "$seccomp")
+}
+
+build() (
+	dir=$work/$1 program=holt libraries=()
+	export GOARCH=${1#*/}
+	[[ $1 != */* ]] || GOOS=${1%/*}
+	[ "$GOOS" != windows ] || program=holt.exe
+	mkdir -p "$dir"
+	rm -f "$dir/$program.minisig"
+	[ "$GOOS" != linux ] || build_shim "$GOARCH" "$dir"
 	go -C packaging/kubectl build -ldflags "$KUBECTL_LDFLAGS" -o "$dir/kubectl" .
 	packed=kubectl.$(sha256sum <"$dir/kubectl" | cut -c-16).zst
 	zstd -q -f -12 --single-thread -o "$dir/kubectl.zst" "$dir/kubectl"
-	# The overlay embeds both programs without a change to the checkout.
+	# The overlay embeds both programs without a change to the checkout. A client does not link the shim's package.
 	printf '{"Replace": {"agent/shim/binary/holt-shim": "%s", "cli/kubectl/%s": "%s"}}' \
 		"$dir/holt-shim" "$packed" "$dir/kubectl.zst" >"$dir/overlay.json"
-	go build -overlay "$dir/overlay.json" -ldflags "-s -w -X github.com/holt-project/holt/cli.version=$VERSION" -o "$dir/holt" .
-	sign "$dir/holt"
-	"$work/tools" -version "$VERSION" -arch "$arch" -programs "$dir" -out "$out" -goroot "$(go env GOROOT)" \
-		-modules "$(go env GOMODCACHE)" -glibc "$(dpkg-query -W -f '${Version}\n' "$libc" | sed -n 1p)" -libseccomp "$seccomp"
+	go build -overlay "$dir/overlay.json" -ldflags "-s -w -X github.com/holt-project/holt/cli.version=$VERSION" -o "$dir/$program" .
+	sign "$dir/$program"
+	"$work/tools" -version "$VERSION" -arch "$GOARCH" -programs "$dir" -out "$out" -goroot "$(go env GOROOT)" \
+		-modules "$(go env GOMODCACHE)" -client "${GOOS#linux}" "${libraries[@]}"
 )
 
 rm -rf "$out"
 mkdir -p "$out"
 go -C packaging/tools build -ldflags '-s -w' -o "$work/tools" .
-for arch; do build "$arch"; done
+for target; do build "$target"; done
 (cd "$out" && sha256sum holt* | tee SHA256SUMS)
 sign "$out"/*

@@ -36,6 +36,12 @@ func TestDistSignsOnlyWithAKey(t *testing.T) {
 		MINISIGN_KEY='the key' packaging/dist.sh amd64
 		diff -r first bin/dist
 
+		MINISIGN_KEY='the key' packaging/dist.sh windows/arm64
+		tar -xf bin/dist/holt-v1.tar
+		minisign -V -H -p key.pub -m holt.exe
+		test -z "$(tar -tf bin/dist/holt-v1.tar | grep shim)"
+		packaging/dist.sh macos/arm64 2>&1 | grep 'CLIENTS takes'
+
 		MINISIGN_KEY=missing packaging/dist.sh amd64 2>&1 | grep 'not a readable file'
 		if MINISIGN_KEY=key.pub packaging/dist.sh amd64; then exit 1; fi
 

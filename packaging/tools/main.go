@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -13,7 +14,9 @@ import (
 
 // release is one version for one architecture. Paths are relative to the repository's root.
 type release struct {
-	version, arch     string
+	version, arch string
+	// client is darwin or windows, and empty for Linux.
+	client            string
 	programs, out     string
 	goroot, modules   string
 	glibc, libseccomp string
@@ -37,6 +40,7 @@ func main() {
 	var r release
 	flag.StringVar(&r.version, "version", "", "Holt's version, as git describe prints it")
 	flag.StringVar(&r.arch, "arch", "", "amd64 or arm64")
+	flag.StringVar(&r.client, "client", "", "darwin or windows, for an archive of only the client")
 	flag.StringVar(&r.programs, "programs", "", "folder of holt, of holt.minisig if it is signed, and of the holt-shim and kubectl inside it")
 	flag.StringVar(&r.out, "out", "", "folder of the results")
 	flag.StringVar(&r.goroot, "goroot", "", "GOROOT")
@@ -50,7 +54,16 @@ func main() {
 	}
 }
 
-func (r *release) name() string { return "holt-" + r.version + "-linux-" + r.arch }
+func (r *release) name() string {
+	return "holt-" + r.version + "-" + cmp.Or(r.client, "linux") + "-" + r.arch
+}
+
+func (r *release) program() string {
+	if r.client == "windows" {
+		return "holt.exe"
+	}
+	return "holt"
+}
 
 func (r *release) write() error {
 	seconds, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
@@ -62,8 +75,30 @@ func (r *release) write() error {
 	if err != nil {
 		return err
 	}
-	err = all.read(map[string]string{
-		"holt":                         filepath.Join(r.programs, "holt"),
+	if err := r.addProgram(all); err != nil {
+		return err
+	}
+	switch r.client {
+	case "windows":
+		return r.writeZip(all)
+	case "darwin":
+		return r.writeArchive(all)
+	}
+	return r.writeLinux(all)
+}
+
+// addProgram adds holt, and its signature if the release is signed.
+func (r *release) addProgram(all tree) error {
+	name, path := r.program(), filepath.Join(r.programs, r.program())
+	sources := map[string]string{name: path}
+	if _, err := os.Stat(path + ".minisig"); !errors.Is(err, fs.ErrNotExist) {
+		sources[name+".minisig"] = path + ".minisig"
+	}
+	return all.read(sources)
+}
+
+func (r *release) writeLinux(all tree) error {
+	err := all.read(map[string]string{
 		"install.sh":                   "packaging/install.sh",
 		"systemd/system/holt@.service": "packaging/systemd/holt@.service",
 		"systemd/system/holt@agent.service.d/order.conf": "packaging/systemd/holt@agent.service.d/order.conf",
@@ -74,12 +109,6 @@ func (r *release) write() error {
 		return err
 	}
 	if err := all.read(monitoring); err != nil {
-		return err
-	}
-	err = all.read(map[string]string{"holt.minisig": filepath.Join(r.programs, "holt.minisig")})
-	if errors.Is(err, fs.ErrNotExist) {
-		delete(all, "holt.minisig") // the release is not signed
-	} else if err != nil {
 		return err
 	}
 	if err := r.writeArchive(all); err != nil {

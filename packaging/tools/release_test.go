@@ -1,6 +1,7 @@
 package main
 
 import (
+	"archive/zip"
 	"bytes"
 	"errors"
 	"os"
@@ -11,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/windows"
 )
 
 func must(t *testing.T, err error) {
@@ -46,14 +49,14 @@ func pack(t *testing.T, umask int) string {
 	files := tree{"holt": []byte("program"), "install.sh": []byte("script"), "LICENSE": []byte("text")}
 	must(t, files.read(map[string]string{"systemd/system/holt@.service": "packaging/systemd/holt@.service"}))
 	must(t, files.read(monitoring))
-	must(t, errors.Join(r.writeArchive(files), r.writePackages(files)))
+	must(t, errors.Join(r.writeArchive(files), r.writeZip(files), r.writePackages(files)))
 	return filepath.Join(r.out, r.name())
 }
 
 func TestTwoReleasesHaveTheSameBytes(t *testing.T) {
 	t.Chdir("../..")
 	first, second := pack(t, 0o022), pack(t, 0o077)
-	for _, suffix := range []string{".tar.gz", ".deb", ".rpm"} {
+	for _, suffix := range []string{".tar.gz", ".zip", ".deb", ".rpm"} {
 		a, errA := os.ReadFile(first + suffix)
 		b, errB := os.ReadFile(second + suffix)
 		must(t, errors.Join(errA, errB))
@@ -106,4 +109,42 @@ func TestTheSBOMHasTheConsolesPackages(t *testing.T) {
 		}
 	}
 	t.Errorf("xterm.js is missing: %v, %v", packages, err)
+}
+
+// packClient returns the only file of a client's signed release. The go command stands in for the programs.
+func packClient(t *testing.T, client string) string {
+	t.Setenv("SOURCE_DATE_EPOCH", "1000000000")
+	r := release{version: "v1", client: client, arch: "arm64", programs: t.TempDir(), out: t.TempDir(), goroot: "."}
+	program, err := exec.LookPath("go")
+	must(t, err)
+	holt := filepath.Join(r.programs, r.program())
+	must(t, errors.Join(os.Symlink(program, holt), os.Symlink(program, r.programs+"/kubectl"), os.WriteFile(holt+".minisig", nil, 0o600)))
+	must(t, r.write())
+	files, _ := filepath.Glob(r.out + "/*")
+	if len(files) != 1 {
+		t.Fatalf("the release has the files %v", files)
+	}
+	return files[0]
+}
+
+func TestClientArchivesHaveNothingOfLinux(t *testing.T) {
+	t.Chdir("../..")
+	cmd := exec.Command("sh", "-exc", `
+		export LC_ALL=C
+		tar -xzf "$0"
+		cd holt-v1-darwin-arm64
+		sha256sum --check SHA256SUMS
+		test -x kubectl
+		test "$(echo *)" = "LICENSE SHA256SUMS THIRD-PARTY-LICENSES holt holt.minisig kubectl sbom.cdx.json"
+		cd ../holt-v1-windows-arm64
+		sha256sum --check SHA256SUMS
+		test "$(echo *)" = "LICENSE SHA256SUMS THIRD-PARTY-LICENSES holt.exe holt.exe.minisig sbom.cdx.json"
+		! grep glibc THIRD-PARTY-LICENSES sbom.cdx.json`, packClient(t, "darwin"))
+	cmd.Dir = t.TempDir()
+	windows, err := zip.OpenReader(packClient(t, "windows"))
+	must(t, err)
+	must(t, errors.Join(os.CopyFS(cmd.Dir, windows), windows.Close()))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, out)
+	}
 }

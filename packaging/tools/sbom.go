@@ -37,9 +37,11 @@ func (r *release) documents() (tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := []byte("Holt contains the following software. The source of a Go module is available with go mod download NAME@VERSION.\n" +
-		"glibc and libseccomp are Debian's builds, linked statically; apt-get source NAME=VERSION gives their source.\n" +
-		"To link other versions of them, run make build in Holt's source: https://" + holtModule + "\n")
+	text := []byte("Holt contains the following software. The source of a Go module is available with go mod download NAME@VERSION.\n")
+	if r.client == "" {
+		text = append(text, "glibc and libseccomp are Debian's builds, linked statically; apt-get source NAME=VERSION gives their source.\n"+
+			"To link other versions of them, run make build in Holt's source: https://"+holtModule+"\n"...)
+	}
 	for _, c := range components {
 		if len(c.licences) == 0 {
 			return nil, fmt.Errorf("%s has no licence file in %s; do not link that module", c.Name, c.dir)
@@ -70,13 +72,15 @@ var (
 	licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([-._]|$)`)
 )
 
-// components reads from the three programs which modules the linker has put into them.
+// components reads from the programs which modules the linker has put into them.
 func (r *release) components() ([]component, error) {
-	all := map[string]component{
-		"glibc":      library("deb/debian", "glibc", r.glibc, "/usr/share", "doc/libc6-dev/copyright", "common-licenses/LGPL-2.1"),
-		"libseccomp": library("deb/debian", "libseccomp", r.libseccomp, "/usr/share", "doc/libseccomp-dev/copyright"),
+	all, programs := map[string]component{}, []string{r.program(), "kubectl"}
+	if r.client == "" {
+		programs = append(programs, "holt-shim")
+		all["glibc"] = library("deb/debian", "glibc", r.glibc, "/usr/share", "doc/libc6-dev/copyright", "common-licenses/LGPL-2.1")
+		all["libseccomp"] = library("deb/debian", "libseccomp", r.libseccomp, "/usr/share", "doc/libseccomp-dev/copyright")
 	}
-	for _, program := range []string{"holt", "holt-shim", "kubectl"} {
+	for _, program := range programs {
 		build, err := buildinfo.ReadFile(filepath.Join(r.programs, program))
 		if err != nil {
 			return nil, err
