@@ -1,9 +1,9 @@
 package e2e
 
 import (
+	"fmt"
 	"io"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,7 +20,7 @@ func TestLaptopPage(t *testing.T) {
 	page := openPage(t, c, "start/laptop.md")
 	page.text = strings.NewReplacer(" ann", " laptop-ann", "/ann", "/laptop-ann", "--user bob", "--user laptop-bob", "shop", "laptop").Replace(page.text)
 	testkit.Must(t, os.WriteFile(filepath.Join(page.dir, "ssh"), []byte("#!/bin/sh\nshift; KUBECONFIG=$ADMIN exec \"$@\"\n"), 0o700))
-	page.typeLine("ADMIN=$KUBECONFIG SERVER=" + tunnelTo(t, netip.AddrPortFrom(c.Servers()[0].Address, ports.API)) + " KUBECONFIG=~/.kube/config")
+	page.typeLine("ADMIN=$KUBECONFIG SERVER=" + tunnelTo(t, net.JoinHostPort(c.Servers()[0].Address, fmt.Sprint(ports.API))) + " KUBECONFIG=~/.kube/config")
 	page.typeSection("Connect", "clusterrolebinding/holt-kubeconfig:laptop-ann:cluster-admin", "Seen by", "Ready")
 	page.typeSection("One namespace for a colleague", "No resources found in laptop namespace")
 	removeNamespace(t, c, "laptop")
@@ -35,7 +35,7 @@ func TestLaptopPage(t *testing.T) {
 		`holt kubeconfig --user laptop-ann --server https://$SERVER >strict && holt status --kubeconfig strict 2>&1 | grep 'certificate is valid for'`,
 		// The file has all servers by default. Nothing listens on port 1 of a server.
 		`ssh server holt kubeconfig --user laptop-ann >all && holt get nodes --kubeconfig all --context holt-3`,
-		`kubectl --kubeconfig all config set-cluster holt --server https://` + netip.AddrPortFrom(c.Servers()[0].Address, 1).String(),
+		`kubectl --kubeconfig all config set-cluster holt --server https://` + net.JoinHostPort(c.Servers()[0].Address, "1"),
 		`holt status --kubeconfig all`,
 	} {
 		page.typeLine(check)
@@ -46,7 +46,7 @@ func TestLaptopPage(t *testing.T) {
 }
 
 // tunnelTo returns an address that leads to the server, and is in no certificate.
-func tunnelTo(t *testing.T, server netip.AddrPort) string {
+func tunnelTo(t *testing.T, server string) string {
 	l, err := net.Listen("tcp", "127.0.0.2:0")
 	testkit.Must(t, err)
 	t.Cleanup(func() { l.Close() })
@@ -56,7 +56,7 @@ func tunnelTo(t *testing.T, server netip.AddrPort) string {
 	}
 	go func() {
 		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
-			if out, err := net.Dial("tcp", server.String()); err == nil {
+			if out, err := net.Dial("tcp", server); err == nil {
 				go pipe(out, in)
 				go pipe(in, out)
 			}

@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/windows"
 )
 
 func must(t *testing.T, err error) {
