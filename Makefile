@@ -122,7 +122,7 @@ down: ## stop the local cluster and remove all that it left
 	bin/holt down
 	rm -f $(KUBECONFIG)
 
-test: test-packages shim lint compile-clients console-check unit simulate-short conformance-quick e2e ## lint, unit, e2e and a short chaos run; needs root
+test: test-packages shim lint clients console-check unit simulate-short conformance-quick e2e ## lint, unit, e2e and a short chaos run; needs root
 
 include make/unit.mk make/console.mk make/e2e.mk make/vm.mk make/conformance.mk make/bench.mk
 

@@ -15,7 +15,7 @@ const kubectlVerbs = "annotate apply cordon cp create delete describe diff drain
 	"patch port-forward rollout run scale top uncordon wait"
 
 func newKubectlCommands() []*cobra.Command {
-	commands := []*cobra.Command{newKubectl("kubectl", "Run kubectl or its plug-ins, by default with this server's admin.kubeconfig")}
+	commands := []*cobra.Command{newKubectl("kubectl", "Run kubectl or its plug-ins; on a server, by default with its admin.kubeconfig")}
 	for verb := range strings.FieldsSeq(kubectlVerbs) {
 		commands = append(commands, newKubectl(verb, "Run kubectl "+verb, verb))
 	}

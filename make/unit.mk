@@ -42,9 +42,10 @@ lint: ## gofmt, go vet, staticcheck, shellcheck and actionlint
 	@if command -v shellcheck >/dev/null; then $(MAKE) lint-scripts; else $(call without,the shell scripts,shellcheck); fi
 	go -C e2e/programs/linters tool actionlint $(CURDIR)/.github/workflows/*.yaml
 
-# go list -export compiles into the cache, and links nothing.
-compile-clients: ## compile holt for macOS and Windows
+# go list -export compiles into the cache, and links nothing. go test ignores the build constraints of named files.
+clients: ## compile holt for macOS and Windows
 	for client in $(ALL_CLIENTS); do GOOS=$${client%/*} GOARCH=$${client#*/} go list -export -f "$$client compiles" .; done
+	cd cli && $(GO_TEST) $$(GOOS=darwin go list -f '{{join .GoFiles " "}}') system_other_test.go
 
 MEMBERS ?= 1000
 

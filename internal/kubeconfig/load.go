@@ -65,7 +65,7 @@ func merge(paths string) (all v1.Config, err error) {
 	if _, err := os.Stat(paths); err == nil { // the name of a file may have a colon
 		files = []string{paths}
 	}
-	missing := fmt.Errorf("there is no kubeconfig %s: name yours with --kubeconfig or KUBECONFIG", paths)
+	missing := fmt.Errorf("there is no kubeconfig %s: name yours with --kubeconfig or KUBECONFIG, or run holt kubeconfig on a server", paths)
 	for _, file := range files {
 		switch c, err := readConfig(file); {
 		case errors.Is(err, fs.ErrNotExist):
