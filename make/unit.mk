@@ -44,7 +44,7 @@ lint: ## gofmt, go vet, staticcheck, shellcheck and actionlint
 
 # go list -export compiles into the cache, and links nothing. go test ignores the build constraints of named files.
 clients: ## compile holt for macOS and Windows
-	for client in $(ALL_CLIENTS); do GOOS=$${client%/*} GOARCH=$${client#*/} go list -export -f "$$client compiles" .; done
+	for client in $(ALL_CLIENTS); do GOOS=$${client%/*} GOARCH=$${client#*/} go list -export -f "$$client" .; done
 	cd cli && $(GO_TEST) $$(GOOS=darwin go list -f '{{join .GoFiles " "}}') system_other_test.go
 
 MEMBERS ?= 1000
