@@ -42,6 +42,11 @@ lint: ## gofmt, go vet, staticcheck, shellcheck and actionlint
 	@if command -v shellcheck >/dev/null; then $(MAKE) lint-scripts; else $(call without,the shell scripts,shellcheck); fi
 	go -C e2e/programs/linters tool actionlint $(CURDIR)/.github/workflows/*.yaml
 
+# go list -export compiles into the cache, and links nothing. go test ignores the build constraints of named files.
+clients: ## compile holt for macOS and Windows
+	for client in $(ALL_CLIENTS); do GOOS=$${client%/*} GOARCH=$${client#*/} go list -export -f "$$client" .; done
+	cd cli && $(GO_TEST) $$(GOOS=darwin go list -f '{{join .GoFiles " "}}') system_other_test.go
+
 MEMBERS ?= 1000
 
 gossip-scale: ## gossip with MEMBERS=1000 members in virtual time: all join, a killed member is missed, no other is lost
