@@ -20,14 +20,30 @@ import (
 
 // Read returns the objects of the paths as JSON. The path "-" is stdin. limit bounds the bytes of all files together.
 func Read(paths []string, recursive bool, stdin io.Reader, limit int64) ([]json.RawMessage, error) {
+	documents, err := Documents(paths, recursive, stdin, limit)
+	if err == nil && len(documents) == 0 {
+		return nil, errors.New("no objects were found: -f takes a manifest, a folder with .yaml, .yml or .json files, or - for the standard input")
+	}
+	var objects []json.RawMessage
+	for _, d := range documents {
+		objects = append(objects, d.JSON)
+	}
+	return objects, err
+}
+
+// Document is an object with the name of its file.
+type Document struct {
+	File string
+	JSON json.RawMessage
+}
+
+// Documents is like Read, but keeps the names of the files. Its result may be empty.
+func Documents(paths []string, recursive bool, stdin io.Reader, limit int64) ([]Document, error) {
 	r := &reader{recursive: recursive, stdin: stdin, left: limit}
 	for _, path := range paths {
 		if err := r.path(path); err != nil {
 			return nil, err
 		}
-	}
-	if len(r.objects) == 0 {
-		return nil, errors.New("no objects were found: -f takes a manifest, a folder with .yaml, .yml or .json files, or - for the standard input")
 	}
 	return r.objects, nil
 }
@@ -36,7 +52,7 @@ type reader struct {
 	recursive bool
 	stdin     io.Reader
 	left      int64
-	objects   []json.RawMessage
+	objects   []Document
 }
 
 func (r *reader) path(path string) error {
@@ -79,7 +95,7 @@ func (r *reader) file(name string, in io.Reader) error {
 			return nil
 		}
 		if err == nil {
-			err = r.add(raw)
+			err = r.add(name, raw)
 		}
 		if err != nil {
 			return fmt.Errorf("%s, document %d: %w", name, n, yamlfile.Explain(err))
@@ -87,7 +103,7 @@ func (r *reader) file(name string, in io.Reader) error {
 	}
 }
 
-func (r *reader) add(raw json.RawMessage) error {
+func (r *reader) add(file string, raw json.RawMessage) error {
 	if len(raw) == 0 || string(raw) == "null" {
 		return nil
 	}
@@ -99,13 +115,13 @@ func (r *reader) add(raw json.RawMessage) error {
 		return errors.New("a manifest needs an apiVersion and a kind")
 	}
 	if head.Items == nil || !strings.HasSuffix(head.Kind, "List") {
-		r.objects = append(r.objects, raw)
+		r.objects = append(r.objects, Document{file, raw})
 		return nil
 	}
 	var items []json.RawMessage
 	err := json.Unmarshal(head.Items, &items)
 	for i := 0; err == nil && i < len(items); i++ {
-		err = r.add(items[i])
+		err = r.add(file, items[i])
 	}
 	return err
 }
