@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -32,9 +33,14 @@ func newInstall() *cobra.Command {
 Without --join a fresh machine starts a cluster and runs pods. With --join the token decides whether the machine
 becomes a server with an agent, or only an agent. An installed machine keeps its configuration and its containers.
 
+--apply checks manifests before the installation, and applies them once when the server is ready. It is not saved.
+
 All other flags of holt server or holt agent are accepted too, and saved in /etc/holt. Give them absolute paths.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if cmd.Flags().Changed("apply-timeout") && (len(i.Apply) == 0 || i.ApplyTimeout < 0) {
+				return errors.New("--apply-timeout needs --apply, and a time such as 10m")
+			}
 			if os.Geteuid() != 0 {
 				return errors.New("installing needs root: run it with sudo")
 			}
@@ -61,6 +67,8 @@ All other flags of holt server or holt agent are accepted too, and saved in /etc
 	}
 	cmd.Flags().StringVar(&tokenFile, "token-file", "", "file that holds the join token (default: the variable HOLT_TOKEN)")
 	cmd.Flags().BoolVar(&skipCheck, "skip-check", false, "install without running holt check")
+	cmd.Flags().StringArrayVar(&i.Apply, "apply", nil, "`folder` or file with manifests to apply once, on a server; may be repeated")
+	cmd.Flags().DurationVar(&i.ApplyTimeout, "apply-timeout", 5*time.Minute, "how long the objects of --apply may wait for their kinds and webhooks")
 	cmd.Flags().Func("upgrade-key", "`file` with a public key of minisign, whose signature holt upgrade then needs; may be repeated",
 		func(file string) error {
 			keys, err := upgrade.ReadKeys(file)

@@ -10,6 +10,14 @@ import (
 	"github.com/holt-project/holt/cli/install"
 )
 
+func TestApplyTimeoutNeedsApply(t *testing.T) {
+	// The absent token keeps a broken check from installing.
+	_, err := holt("install", "--apply-timeout=1m", "--token-file", t.TempDir()+"/absent")
+	if err == nil || !strings.Contains(err.Error(), "needs --apply") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestInstallTakesTheFlagsOfServerAndAgent(t *testing.T) {
 	flags, got := pflag.NewFlagSet("", pflag.ContinueOnError), map[string]any{}
 	addSettings(flags, got)

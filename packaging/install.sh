@@ -3,6 +3,7 @@
 #
 #   ./install.sh                                              the first machine, or an upgrade
 #   ./install.sh --join https://HOST:6443 --token-file FILE   a further machine
+#   ./install.sh --apply DIR                                  a server that starts with these manifests
 set -eu
 here=$(dirname -- "$(readlink -f -- "$0")")
 

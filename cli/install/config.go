@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"reflect"
 	"slices"
 	"strings"
@@ -37,13 +38,16 @@ func (s Service) RunsPods() bool {
 
 func (s Service) unit() string { return "holt@" + s.Role }
 
+func (s Service) dataDir() string {
+	if dir, ok := s.Config["data-dir"].(string); ok {
+		return path.Join("/", dir) // systemd starts a service in /
+	}
+	return "/var/lib/holt/" + s.Role
+}
+
 // trust returns the CAs of the cluster that the service belongs to. They are empty before it has joined.
 func (s Service) trust(root string) pki.Trust {
-	dir, ok := s.Config["data-dir"].(string)
-	if !ok {
-		dir = "/var/lib/holt/" + s.Role
-	}
-	id, _ := pki.LoadIdentity(root + dir + "/tls")
+	id, _ := pki.LoadIdentity(root + s.dataDir() + "/tls")
 	return id.Trust()
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -37,6 +38,10 @@ type Installer struct {
 	UpgradeKeys upgrade.Keys
 	// LinkKubectl adds the command kubectl, as a link to holt.
 	LinkKubectl bool
+	// Apply names folders and files with manifests. They are applied once, when the server is ready.
+	Apply []string
+	// ApplyTimeout is how long their objects may wait for kinds and webhooks.
+	ApplyTimeout time.Duration
 	// Check may refuse the services before anything is written.
 	Check func([]Service) error
 	// Command runs systemctl or journalctl, and returns all of its output.
@@ -44,7 +49,7 @@ type Installer struct {
 	Out     io.Writer
 }
 
-// Run returns the machine's services when they are ready.
+// Run returns the machine's services when they are ready, and the manifests are applied.
 func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 	lock, err := os.Open(i.Root + "/run/systemd/system")
 	if err != nil {
@@ -55,6 +60,10 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 		return nil, fmt.Errorf("another holt install runs; wait for its end: %w", err)
 	}
 	services, configs, err := i.plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	applyManifests, err := i.planApply(services[0])
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +95,7 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 			return nil, err
 		}
 	}
-	return services, nil
+	return services, applyManifests(ctx)
 }
 
 // programFiles returns the path that the unit starts, and the files that no package has brought.

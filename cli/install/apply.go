@@ -1,0 +1,97 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	fieldManager = "holt-install"
+	roundPause   = time.Second
+)
+
+// planApply checks the manifests. It returns the step that applies them when the service is ready.
+func (i *Installer) planApply(s Service) (func(context.Context) error, error) {
+	if len(i.Apply) == 0 {
+		return func(context.Context) error { return nil }, nil
+	}
+	if s.Role != pki.RoleServer {
+		return nil, errors.New("--apply needs a server, because an agent may not create objects: give the flag to a server's install")
+	}
+	m, err := readManifests(i.Apply)
+	if err != nil {
+		return nil, fmt.Errorf("--apply: %w; nothing was installed", err)
+	}
+	return func(ctx context.Context) error {
+		api, err := connect(ctx, i.Root+s.dataDir()+"/admin.kubeconfig")
+		if err == nil {
+			defer api.Close()
+			err = m.apply(ctx, api, i.ApplyTimeout, i.Out)
+		}
+		if err != nil {
+			return fmt.Errorf("%w\nHolt runs, but not all objects are applied; correct that and repeat the command", err)
+		}
+		return nil
+	}, nil
+}
+
+// connect returns a client of all servers, because the virtual IP may have no holder yet.
+func connect(ctx context.Context, file string) (*client.Client, error) {
+	current, err := kubeconfig.Load(file)
+	if err != nil {
+		return nil, err
+	}
+	return current.ConnectAll(ctx, fieldManager)
+}
+
+// apply applies the objects, and stops at the first refusal. An object that waits for its kind or a webhook is tried again
+// after the other objects, because these may start what it needs. No new round begins after the timeout.
+func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout time.Duration, out io.Writer) error {
+	applier, end := apply.New(api, fieldManager), time.Now().Add(timeout)
+	for pending, first := m.objects, true; ; first = false {
+		var waiting []*unstructured.Unstructured
+		var reasons []error
+		for _, u := range pending {
+			err := applier.All(ctx, []*unstructured.Unstructured{u}, metav1.NamespaceDefault, out)
+			if err == nil {
+				continue
+			}
+			if err = fmt.Errorf("%s: %w", m.files[u], err); !temporary(err) {
+				return err
+			}
+			if first {
+				_, _ = fmt.Fprintf(out, "Waiting up to %v: %v\n", timeout, err)
+			}
+			waiting, reasons = append(waiting, u), append(reasons, err)
+		}
+		if pending = waiting; len(pending) == 0 {
+			return nil
+		}
+		if time.Now().After(end) {
+			return fmt.Errorf("--apply-timeout %v has passed:\n%w", timeout, errors.Join(reasons...))
+		}
+		if !sleep.For(ctx, roundPause) {
+			return errors.Join(append(reasons, ctx.Err())...)
+		}
+	}
+}
+
+// temporary reports whether an error may end when an operator has started. Only its text marks the failed call of a webhook.
+func temporary(err error) bool {
+	status, ok := errors.AsType[*apierrors.StatusError](err)
+	return errors.Is(err, apply.ErrUnknownKind) || ok && apierrors.IsInternalError(status) && strings.Contains(status.Error(), "webhook")
+}
