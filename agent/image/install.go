@@ -202,11 +202,11 @@ func checkManifest(m manifest) error {
 }
 
 // choose picks the manifest for this node. Entries without a platform count only if there is nothing better:
-// their configuration will tell.
+// their configuration will tell. Among variants, the oldest runs on the most processors: v8.2 comes before v9.
 func choose(entries []ociv1.Descriptor) (ociv1.Descriptor, error) {
 	best, found := ociv1.Descriptor{}, -1
 	for _, d := range entries {
-		if rank := suits(d); rank > found {
+		if rank := suits(d); rank > found || rank == otherVariant && found == rank && d.Platform.Variant < best.Platform.Variant {
 			best, found = d, rank
 		}
 	}
@@ -215,6 +215,9 @@ func choose(entries []ociv1.Descriptor) (ociv1.Descriptor, error) {
 	}
 	return best, checkDigest(best.Digest)
 }
+
+// otherVariant is the rank of a variant that may need a newer processor.
+const otherVariant = 1
 
 // suits ranks an index entry for this node: negative means that it does not run here.
 func suits(d ociv1.Descriptor) int {
@@ -228,5 +231,5 @@ func suits(d ociv1.Descriptor) int {
 	case d.Platform.Variant == "" || d.Platform.Architecture == "arm64" && d.Platform.Variant == "v8":
 		return 2
 	}
-	return 1 // a variant that asks for more of the processor than is certain
+	return otherVariant
 }

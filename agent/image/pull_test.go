@@ -196,6 +196,22 @@ func TestPullChoosesThePlatform(t *testing.T) {
 	}
 }
 
+func TestPullChoosesTheOldestVariant(t *testing.T) {
+	r := startRegistry(t)
+	var adds []mutate.IndexAddendum
+	for _, variant := range []string{"v9", "v8.0", "v8.2"} {
+		adds = append(adds, mutate.IndexAddendum{Add: build(t, runtime.GOARCH, tarOf(t, file("a", variant))),
+			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: runtime.GOARCH, Variant: variant}}})
+	}
+	if err := remote.WriteIndex(r.parse(t, "x:1"), mutate.AppendManifests(empty.Index, adds...), remote.WithTransport(ownTransport(t))); err != nil {
+		t.Fatal(err)
+	}
+	img, err := openStore(t, t.TempDir(), quick).Pull(t.Context(), r.host+"/x:1", image.Auth{})
+	if want, _ := adds[1].Add.(v1.Image).ConfigName(); err != nil || img.ID != want.String() {
+		t.Errorf("got %+v, %v; want %s", img, err, want)
+	}
+}
+
 func TestPullsOfOneImageFetchOnce(t *testing.T) {
 	r := startRegistry(t)
 	r.pushed(t, "x:1", tarOf(t, file("a", "a")), tarOf(t, file("b", "b")))
