@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -16,10 +15,10 @@ import (
 
 // mostBytes bounds the files of all volumes of a pod. A pod can name one Secret of 1 MiB any number of times, and the agent
 // holds and writes each copy. Each file and each folder counts a page more.
-const mostBytes, page = 64 << 20, 4 << 10
+const mostBytes = 64 << 20
 
-var errTooLarge = errors.New("the files of the pod's volumes exceed 64 MiB, at 4 KiB more for each file and folder: " +
-	"project fewer keys, or put the data into an image")
+var errTooLarge = fmt.Errorf("the files of the pod's volumes exceed 64 MiB, at %d KiB more for each file and folder: "+
+	"project fewer keys, or put the data into an image", os.Getpagesize()>>10)
 
 // file is one file of a volume.
 type file struct {
@@ -106,7 +105,7 @@ func (b *bundle) add(path string, content []byte, modes ...*int32) error {
 	if !filepath.IsLocal(path) || strings.HasPrefix(clean, "..") || clean == "." {
 		return fmt.Errorf("path %q leads outside the volume", path)
 	}
-	if b.room -= len(content) + page*(1+strings.Count(clean, "/")); b.room < 0 {
+	if b.room -= len(content) + os.Getpagesize()*(1+strings.Count(clean, "/")); b.room < 0 {
 		return errTooLarge
 	}
 	f := file{content: content, mode: 0o644}
