@@ -76,6 +76,14 @@ func TestOrdinaryMachines(t *testing.T) {
 	}
 }
 
+func TestARaspberryPiIsToldWhichFileToEdit(t *testing.T) {
+	c := &checker{files: fstest.MapFS{"proc/self/mounts": {Data: []byte("none /cg cgroup2 rw")}, "cg/cgroup.controllers": {Data: []byte("cpu pids")},
+		"boot/cmdline.txt": {}, "boot/firmware/cmdline.txt": {}}}
+	if cgroups(c); len(c.findings) != 1 || !strings.Contains(c.findings[0].Remedy, "/boot/firmware/cmdline.txt") {
+		t.Errorf("got %+v", c.findings)
+	}
+}
+
 func TestNetworkIsReadAndNotChanged(t *testing.T) {
 	ns, dir := nstest.New(t), t.TempDir()
 	ns.Listen(t, ":6443")

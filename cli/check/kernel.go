@@ -62,10 +62,20 @@ func cgroups(c *checker) {
 	}
 	for _, name := range []string{"cpu", "memory", "pids"} {
 		if !slices.Contains(have, name) {
-			c.add(Failure, "the controller "+name+" is missing",
-				fmt.Sprintf("boot without cgroup_disable=%s; on a Raspberry Pi add cgroup_enable=%s to cmdline.txt", name, name))
+			c.add(Failure, "the controller "+name+" is missing", enableController(c, name))
 		}
 	}
+}
+
+// enableController returns the remedy for a missing controller. A Raspberry Pi disables the memory controller outside of cmdline.txt.
+// Where it has both files, /boot/cmdline.txt has no effect.
+func enableController(c *checker, name string) string {
+	for _, file := range []string{"/boot/firmware/cmdline.txt", "/boot/cmdline.txt"} {
+		if c.has(file) {
+			return fmt.Sprintf("add cgroup_enable=%s to the end of the first line of %s, and reboot", name, file)
+		}
+	}
+	return fmt.Sprintf("boot without cgroup_disable=%s; on a Raspberry Pi add cgroup_enable=%[1]s to cmdline.txt", name)
 }
 
 func swap(c *checker) {
