@@ -25,15 +25,16 @@ const (
 
 func main() {
 	out := flag.String("o", "bin/images", "folder for the archives")
+	arch := flag.String("arch", runtime.GOARCH, "architecture of the images: amd64 or arm64")
 	flag.Parse()
-	if err := build(*out); err != nil {
+	if err := build(*out, *arch); err != nil {
 		fmt.Fprintln(os.Stderr, "images:", err)
 		os.Exit(1)
 	}
 }
 
 // build writes all archives into the folder out.
-func build(out string) (err error) {
+func build(out, arch string) (err error) {
 	tmp, err := os.MkdirTemp("", "holt-images-")
 	if err != nil {
 		return err
@@ -43,7 +44,7 @@ func build(out string) (err error) {
 		return err
 	}
 	for _, program := range []string{"whoami", "toolbox"} {
-		if err := compile(program, filepath.Join(tmp, program)); err != nil {
+		if err := compile(program, arch, filepath.Join(tmp, program)); err != nil {
 			return err
 		}
 	}
@@ -52,6 +53,7 @@ func build(out string) (err error) {
 		"whoami-2.tar": whoami(tmp, "2"),
 		"toolbox.tar":  toolbox(tmp),
 	} {
+		spec.Architecture = arch
 		if err := write(filepath.Join(out, file), spec); err != nil {
 			return err
 		}
@@ -59,9 +61,9 @@ func build(out string) (err error) {
 	return nil
 }
 
-func compile(program, to string) error {
+func compile(program, arch, to string) error {
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", to, module+"/examples/"+program)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+runtime.GOARCH)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch)
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("build %s: %w", program, err)

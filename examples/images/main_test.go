@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +57,7 @@ func TestTheImagesImportAndRun(t *testing.T) {
 
 	// A second build changes nothing, not even times: agents skip what did not change.
 	before := times(t, out)
-	if err := build(out); err != nil {
+	if err := build(out, runtime.GOARCH); err != nil {
 		t.Fatal(err)
 	}
 	for file, stamp := range times(t, out) {
