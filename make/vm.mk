@@ -16,6 +16,12 @@ vm-install: images kubectl vm-packages ## each way to install, upgrade and unins
 	e2e/vm/run.sh install
 	e2e/vm/run.sh quickstart
 
+vm-arm64: images kubectl vm-packages ## the steps of vm on an emulated arm64 machine, from the .deb
+	$(call install,qemu-system-arm ipxe-qemu kmod cpio xz-utils)
+	$(MAKE) dist ARCHES=arm64
+	go run ./examples/images -arch arm64 -o bin/images-arm64
+	e2e/vm/run.sh arm64 $(STEPS)
+
 vm-quickstart: images vm-packages ## the commands of the quickstart on a fresh machine; also part of vm-install
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/run.sh quickstart

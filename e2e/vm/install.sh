@@ -3,7 +3,7 @@
 
 : "${work:?}" "${here:?}" "${dist_holt:?}" # from run.sh
 
-default_steps() { echo archive kubectl console history repeat sockets site_process broken_upgrade upgrade reset deb rpm go_install reset join; }
+default_steps() { echo archive kubectl console history repeat sockets site_process broken_upgrade upgrade reset deb rpm go_install reset apply reset join; }
 
 # The files wait in /srv, as after a download.
 step_install() {
@@ -80,8 +80,6 @@ step_history() {
 	keeps_a_deleted_pod
 }
 
-main_pid() { on 1 'systemctl show -P MainPID holt@server'; }
-
 step_repeat() {
 	local before
 	before=$(main_pid)
@@ -89,14 +87,10 @@ step_repeat() {
 	prints "^$before\$" main_pid
 }
 
-ask_site() { curl -fsS --insecure --max-time 300 --resolve site.example:443:10.0.0.11 https://site.example/; }
-
 # systemd holds the sockets, so requests during a restart wait, and an open connection to a Service stays.
 step_sockets() {
 	local restart answered=0
-	kubectl apply -f examples/site/
-	kubectl rollout status deployment/site --timeout=300s
-	eventually ask_site
+	start_site
 	prints '^[1-9]' on 1 'systemctl show -P NFileDescriptorStore holt@server'
 	connect 1
 	on 1 'systemctl restart holt@server' &
@@ -177,6 +171,14 @@ step_go_install() {
 	kubectl run confined --image=holt.local/whoami:1 --overrides='{"spec":{"securityContext":{"seccompProfile":{"type":"RuntimeDefault"}}}}'
 	kubectl wait pod/shared --for=condition=Ready --timeout=300s
 	eventually prints 'built without seccomp' kubectl get pod confined -o 'jsonpath={.status}'
+}
+
+step_apply() {
+	on 1 'tar -xf /srv/holt.tar.gz -C /srv'
+	install_with_manifests '/srv/holt-*-amd64/install.sh'
+	fetch_kubeconfig
+	on 1 'holt image import /srv/images/whoami.tar'
+	repeat_with_manifests '/srv/holt-*-amd64/install.sh'
 }
 
 # The server runs beside this script.

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # What the steps do with machines. Machine N has the address 10.0.0.1N; this script is at 10.0.0.1.
 
-: "${work:?}" "${image:?}" "${quick_kernel:?}" # from run.sh and steps.sh
+: "${work:?}" "${image:?}" "${arch:?}" "${quick_kernel:?}" # from run.sh and steps.sh
 
 declare -A qemu # process IDs by machine
 
@@ -15,12 +15,18 @@ make_network() {
 	done
 }
 
-# power_on N starts a machine. It has one processor: QEMU's emulation of several is not reliable.
+# power_on N [KERNEL-OPTION] starts a machine. It has one processor: QEMU's emulation of several is not reliable.
 power_on() {
+	local emulator=(qemu-system-x86_64 -accel "${ACCEL:-tcg}" -cpu Westmere) options=console=ttyS0
+	if [ "$arch" = arm64 ]; then
+		emulator=(qemu-system-aarch64 -accel tcg -machine virt -cpu cortex-a76)
+		# KASLR forces page table isolation, with which the emulator empties its TLB at each system call.
+		options='console=ttyAMA0 nokaslr kpti=0 systemd.default_timeout_start_sec=600'
+	fi
 	[ -e "$work/disk$1" ] || cp --sparse=always "$image/disk" "$work/disk$1"
-	qemu-system-x86_64 -nodefaults -display none -accel "${ACCEL:-tcg}" -cpu Westmere -m 2560 \
+	"${emulator[@]}" -nodefaults -display none -m 2560 \
 		-kernel "$image/kernel" -initrd "$image/initrd" -serial "file:$work/console$1.log" \
-		-append "root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 $quick_kernel systemd.hostname=machine-$1" \
+		-append "root=/dev/vda rw $options quiet net.ifnames=0 $quick_kernel systemd.hostname=machine-$1 ${2:-}" \
 		-drive "file=$work/disk$1,format=raw,if=virtio,cache=unsafe" -device virtio-rng-pci \
 		-nic "tap,ifname=cable$1,script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:00:00:0$1" </dev/null &
 	qemu[$1]=$!
@@ -54,6 +60,8 @@ runs() {
 	done" && prints "^$(cksum <"$2")\$" on "$1" 'cksum </usr/local/bin/holt'
 }
 
+main_pid() { on 1 'systemctl show -P MainPID holt@server'; }
+
 containers() { kubectl get pods -o 'jsonpath={.items[*].status.containerStatuses[*].state.running.startedAt}'; }
 
 node_is_ready() { prints ' Ready +control-plane,worker ' kubectl get node "machine-$1" --request-timeout=20s; }
@@ -82,6 +90,14 @@ all_answer() { pods_answer 3 ask "$1"; }
 step_example() {
 	kubectl apply -f examples/
 	for n in "${!qemu[@]}"; do eventually all_answer "$n"; done
+}
+
+ask_site() { curl -fsS --insecure --max-time 300 --resolve site.example:443:10.0.0.11 https://site.example/; }
+
+start_site() {
+	kubectl apply -f examples/site/
+	kubectl rollout status deployment/site --timeout=300s
+	eventually ask_site
 }
 
 # finish STATUS keeps the machines' journals and removes their disks.

@@ -3,26 +3,67 @@
 
 : "${release:?}" # from run.sh
 
-default_steps() { echo example limits series oom refusal agent_restart network firewall reboot local_cluster; }
+main_steps='example logs seccomp volumes site limits series oom refusal agent_restart network firewall reboot local_cluster'
+
+default_steps() { echo "$main_steps"; }
 
 # The files are installed by hand, without networkd's drop-in.
 step_install() {
 	power_on 1
 	eventually on 1 true
+	add_swap
 	tar -c bin/holt bin/images packaging | on 1 'tar -x
 		install bin/holt /usr/local/bin/
 		install -Dm644 -t /etc/systemd/system packaging/systemd/holt@.service
 		install -Dm644 -t /etc/systemd/logind.conf.d packaging/logind/holt.conf
 		systemctl restart systemd-logind
-		fallocate -l 512M /swap; chmod 600 /swap; mkswap /swap; swapon /swap
 		mkdir /etc/holt
 		echo "agent: true" >/etc/holt/server.yaml
-		systemctl enable --now holt@server
-		for image in bin/images/*.tar; do holt image import $image; done'
+		systemctl enable --now holt@server'
+	start_pods
+}
+
+add_swap() { on 1 'fallocate -l 512M /swap; chmod 600 /swap; mkswap /swap; swapon /swap'; }
+
+start_pods() {
+	on 1 'for image in bin/images/*.tar; do holt image import $image; done'
 	fetch_kubeconfig
 	eventually node_is_ready 1
 	kubectl apply -f e2e/vm/pods.yaml
 	kubectl wait -f e2e/vm/pods.yaml --for=condition=Ready --timeout=300s
+}
+
+step_logs() { prints 'listening on' kubectl logs deployment/whoami; }
+
+# The machine's unshare runs in pods. It needs no capability for a user namespace, so only the filter refuses it.
+step_seccomp() {
+	kubectl apply -f e2e/vm/seccomp.yaml
+	kubectl wait pod/seccomp --for=condition=Ready --timeout=300s
+	kubectl exec seccomp -c unconfined -- /usr/bin/unshare --user /usr/bin/true
+	prints 'unshare failed: Operation not permitted' sh -c '! kubectl exec seccomp -c confined -- /usr/bin/unshare --user /usr/bin/true 2>&1'
+	kubectl delete pod seccomp
+}
+
+start_stored() {
+	kubectl apply -f e2e/vm/stored.yaml
+	kubectl wait pod/stored --for=condition=Ready --timeout=300s
+}
+
+step_volumes() {
+	start_stored
+	prints '^hidden$' kubectl exec stored -- toolbox cat /word
+	for claim in local sized; do kubectl exec stored -- toolbox write "/$claim/file" kept; done
+	kubectl delete pod stored
+	start_stored
+	for claim in local sized; do prints '^kept$' kubectl exec stored -- toolbox cat "/$claim/file"; done
+	kubectl delete -f e2e/vm/stored.yaml
+}
+
+# The sites' process has a seccomp filter of its own.
+step_site() {
+	start_site
+	prints 'Seccomp:.2' on 1 'cat /proc/$(cat /sys/fs/cgroup/holt/pods-sites/cgroup.procs)/status'
+	kubectl delete -f examples/site/
 }
 
 step_limits() {

@@ -2,6 +2,7 @@
 # Runs Holt in virtual machines with Debian, systemd and cgroup v2. `make vm` calls it.
 #
 #   run.sh 1 [STEP...]   one machine: the steps of one.sh
+#   run.sh arm64 [STEP...]   the same on an emulated arm64 machine, from the .deb: the steps of arm64.sh
 #   run.sh 3 [STEP...]   three machines that are server and agent both: the steps of three.sh
 #   run.sh install [STEP...]   one machine, and the packages of make dist: the steps of install.sh
 #   run.sh upgrade [STEP...]   three machines with the last release: the steps of upgrade.sh
@@ -13,9 +14,10 @@
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 cd "$here/../.."
-packages=nftables,rpm
+arch=amd64 packages=nftables,rpm,e2fsprogs
 case ${1:-} in
 1) scenario=one ;;
+arm64) scenario=arm64 arch=arm64 packages=nftables,e2fsprogs ;;
 3) scenario=three ;;
 install | upgrade | quickstart) scenario=$1 ;;
 drivers) scenario=drivers packages=nfs-kernel-server,rsyslog ;;
@@ -23,21 +25,21 @@ volumes) scenario=volumes packages=drbd-utils,e2fsprogs,xfsprogs,fio,nftables,dm
 *) echo 'make vm: MACHINES is 1 or 3' >&2; exit 2 ;;
 esac
 release=${DEBIAN:-trixie}
-image=${XDG_CACHE_HOME:-$HOME/.cache}/holt/vm-$release-$(cat "$here"/{debian,image}.sh - <<<"$packages" | sha256sum | cut -c-8)
+image=${XDG_CACHE_HOME:-$HOME/.cache}/holt/vm-$release-$arch-$(cat "$here"/{debian,unpack,image}.sh - <<<"$packages" | sha256sum | cut -c-8)
 
 if [ $$ != 1 ]; then
-	[ -s "$image/disk" ] || "$here/image.sh" "$release" "$image" "$packages"
+	[ -s "$image/disk" ] || "$here/image.sh" "$release" "$image" "$packages" "$arch"
 	exec setpriv --pdeathsig KILL unshare --net --pid --mount-proc --kill-child "$here/run.sh" "$@"
 fi
 shift
 
 # shellcheck disable=SC2034 # the scenarios use it
-dist_holt=bin/dist-work/amd64/holt
+dist_holt=bin/dist-work/$arch/holt
 work=$PWD/bin/vm
 rm -rf "$work"
 mkdir -p "$work"
 export KUBECONFIG=$work/kubeconfig KUBECACHEDIR=$work/cache PATH=$PWD/bin:$PATH no_proxy='*' NO_PROXY='*'
-for part in steps machine load "$scenario"; do
+for part in steps machine load apply "$scenario"; do
 	# shellcheck source=/dev/null # each part is checked by itself
 	source "$here/$part.sh"
 done
