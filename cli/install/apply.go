@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"time"
 
@@ -65,18 +66,22 @@ func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout tim
 	for pending, first := m.objects, true; ; first = false {
 		var waiting []*unstructured.Unstructured
 		var reasons []error
-		for _, u := range pending {
+		for n, u := range pending {
 			err := applier.All(ctx, []*unstructured.Unstructured{u}, metav1.NamespaceDefault, out)
 			if err == nil {
 				continue
 			}
-			if err = fmt.Errorf("%s: %w", m.files[u], err); !temporary(err) {
+			if err = fmt.Errorf("%s: %w", m.files[u], err); !needsOperator(err) && !unanswered(err) {
 				return err
 			}
 			if first {
 				_, _ = fmt.Fprintf(out, "Waiting up to %v: %v\n", timeout, err)
 			}
 			waiting, reasons = append(waiting, u), append(reasons, err)
+			if unanswered(err) { // no later object may pass, because it may need this object
+				waiting = append(waiting, pending[n+1:]...)
+				break
+			}
 		}
 		if pending = waiting; len(pending) == 0 {
 			return nil
@@ -90,8 +95,14 @@ func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout tim
 	}
 }
 
-// temporary reports whether an error may end when an operator has started. Only its text marks the failed call of a webhook.
-func temporary(err error) bool {
+// unanswered reports whether the servers are unreachable, busy or without a leader.
+func unanswered(err error) bool {
+	_, network := errors.AsType[net.Error](err)
+	return network || apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err) || apierrors.IsTooManyRequests(err)
+}
+
+// needsOperator reports whether an error may end when an operator has started. Only its text marks the failed call of a webhook.
+func needsOperator(err error) bool {
 	status, ok := errors.AsType[*apierrors.StatusError](err)
 	return errors.Is(err, apply.ErrUnknownKind) || ok && apierrors.IsInternalError(status) && strings.Contains(status.Error(), "webhook")
 }

@@ -129,6 +129,30 @@ func TestApplyOrdersWaitsAndRepeats(t *testing.T) {
 	wantError(t, m.apply(time.Hour, "webhook.yaml", configMap+"data: {'a b': c}"), `webhook.yaml: configmap/c: ConfigMap "c" is invalid`)
 }
 
+func TestApplyWaitsForASilentServerAndKeepsTheOrder(t *testing.T) {
+	var calls atomic.Int32
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if calls.Add(1) == 1 {
+			panic(http.ErrAbortHandler)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"resources": [{"name": "namespaces", "kind": "Namespace"}, {"name": "configmaps", "kind": "ConfigMap"}]}`)
+	}))
+	s.EnableHTTP2 = true
+	s.StartTLS()
+	defer s.Close()
+	api, err := client.New([]string{s.URL}, s.Client().Transport.(*http.Transport).TLSClientConfig, "test")
+	testkit.Must(t, err)
+	defer api.Close()
+	m, err := readManifests(folder(t, "1.yaml", configMap, "2.yaml", namespace))
+	testkit.Must(t, err)
+	var out strings.Builder
+	testkit.Must(t, m.apply(t.Context(), api, time.Minute, &out))
+	if !strings.HasPrefix(out.String(), "Waiting") || !strings.HasSuffix(out.String(), "namespace/shop applied\nconfigmap/c applied\n") {
+		t.Errorf("got %q", &out)
+	}
+}
+
 func TestTheExampleForCloudInitApplies(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operate/install.md")
 	testkit.Must(t, err)

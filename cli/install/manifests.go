@@ -61,7 +61,7 @@ func readDocuments(paths []string) ([]manifests.Document, error) {
 	if slices.Contains(paths, "") || slices.Contains(paths, "-") {
 		return nil, errors.New("name a folder or a file")
 	}
-	documents, err := manifests.Documents(paths, true, nil, maxManifests)
+	documents, err := manifests.Documents(paths, maxManifests)
 	if err == nil && len(documents) == 0 {
 		err = fmt.Errorf("%s has no objects: the names of manifests end with .yaml, .yml or .json", strings.Join(paths, ", "))
 	}

@@ -20,15 +20,18 @@ import (
 
 // Read returns the objects of the paths as JSON. The path "-" is stdin. limit bounds the bytes of all files together.
 func Read(paths []string, recursive bool, stdin io.Reader, limit int64) ([]json.RawMessage, error) {
-	documents, err := Documents(paths, recursive, stdin, limit)
+	r := &reader{recursive: recursive, stdin: stdin, left: limit}
+	documents, err := r.all(paths)
 	if err == nil && len(documents) == 0 {
 		return nil, errors.New("no objects were found: -f takes a manifest, a folder with .yaml, .yml or .json files, or - for the standard input")
 	}
-	var objects []json.RawMessage
-	for _, d := range documents {
-		objects = append(objects, d.JSON)
-	}
-	return objects, err
+	return contents(documents), err
+}
+
+// ReadTree is like Read for one file or folder, with the folders in it. It skips names that begin with a dot, and may find no object.
+func ReadTree(path string, limit int64) ([]json.RawMessage, error) {
+	documents, err := Documents([]string{path}, limit)
+	return contents(documents), err
 }
 
 // Document is an object with the name of its file.
@@ -37,22 +40,17 @@ type Document struct {
 	JSON json.RawMessage
 }
 
-// Documents is like Read, but keeps the names of the files. Its result may be empty.
-func Documents(paths []string, recursive bool, stdin io.Reader, limit int64) ([]Document, error) {
-	r := &reader{recursive: recursive, stdin: stdin, left: limit}
-	for _, path := range paths {
-		if err := r.path(path); err != nil {
-			return nil, err
-		}
-	}
-	return r.objects, nil
+// Documents is like ReadTree for several paths, and keeps the names of the files.
+func Documents(paths []string, limit int64) ([]Document, error) {
+	r := &reader{recursive: true, noHidden: true, stdin: strings.NewReader(""), left: limit}
+	return r.all(paths)
 }
 
-// ReadTree is like Read for one file or folder, with the folders in it. It skips names that begin with a dot, and may find no object.
-func ReadTree(path string, limit int64) ([]json.RawMessage, error) {
-	r := &reader{recursive: true, noHidden: true, stdin: strings.NewReader(""), left: limit}
-	err := r.path(path)
-	return r.objects, err
+func contents(documents []Document) (objects []json.RawMessage) {
+	for _, d := range documents {
+		objects = append(objects, d.JSON)
+	}
+	return objects
 }
 
 type reader struct {
@@ -61,6 +59,15 @@ type reader struct {
 	stdin     io.Reader
 	left      int64
 	objects   []Document
+}
+
+func (r *reader) all(paths []string) ([]Document, error) {
+	for _, path := range paths {
+		if err := r.path(path); err != nil {
+			return nil, err
+		}
+	}
+	return r.objects, nil
 }
 
 func (r *reader) path(path string) error {
