@@ -29,6 +29,8 @@ const (
 	reservedBesideServer = "cpu=250m,memory=512Mi"
 	agentRestartPause    = 2 * time.Second
 	agentTokenTTL        = 10 * time.Minute
+	// ownServerWait is long, because a slow machine is busy at its start, and there is no other server to ask.
+	ownServerWait = 20 * time.Second
 	// agentStartWait is how long a ready server waits for its agent before it reports ready. systemd would restart a
 	// healthy server that never reports.
 	agentStartWait = 2 * time.Minute
@@ -189,7 +191,7 @@ func (a *localAgent) ensureToken(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c, err := client.New([]string{a.serverURL}, tls, "holt/"+version)
+	c, err := client.NewPatient([]string{a.serverURL}, tls, "holt/"+version, ownServerWait)
 	if err != nil {
 		return err
 	}
