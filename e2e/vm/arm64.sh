@@ -26,5 +26,5 @@ step_apply() { repeat_with_manifests 'holt install'; }
 step_platform() {
 	prints '^16384$' on 1 'getconf PAGESIZE'
 	prints '^arm64$' on 1 'kubectl get nodes -l kubernetes.io/arch=arm64 -o jsonpath={..architecture}'
-	prints 'this node is linux/arm64' on 1 'cat >amd64.tar; ! holt image import amd64.tar 2>&1' <bin/images/whoami.tar
+	prints 'no variant for linux/arm64' on 1 'cat >amd64.tar; ! holt image import amd64.tar 2>&1' <bin/images/whoami.tar
 }
