@@ -9,7 +9,7 @@ default_steps() { echo page; }
 step_install() {
 	power_on 1
 	eventually on 1 true
-	(cd bin/dist && tar -c holt-*-amd64.tar.gz) | on 1 'tar -x'
+	(cd bin/dist && tar -c holt-*-linux-amd64.tar.gz) | on 1 'tar -x'
 	on 1 'cat >/srv/whoami.tar' <bin/images/whoami.tar
 }
 
