@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -120,11 +121,23 @@ func (s *service) follow(at key, other *service) {
 	if dependency.Condition == types.ServiceConditionHealthy && len(valueOf(other.HealthCheck).Test) < 2 {
 		at.note("%s has no healthcheck, and the HEALTHCHECK of an image does not run: add the check to this file", other.Name)
 	}
-	what := s.Name + " " + s.Image
-	if (strings.Contains(what, "nginx") || strings.Contains(what, "proxy")) && other.w.kind != job && !other.hasFixedAddress() {
+	if s.looksLikeProxy() && other.w.kind != job && !other.hasFixedAddress() {
 		at.note("each new pod of %s has a new address, and nginx or HAProxy may keep the old one: "+
 			"give %[1]s expose and deploy.endpoint_mode: vip", other.Name)
 	}
+}
+
+// looksLikeProxy judges by the service's name, image, Dockerfile and mounted files.
+func (s *service) looksLikeProxy() bool {
+	what := s.Name + " " + s.Image
+	for _, b := range s.t.out.Builds {
+		if b.Service == s.Name {
+			dockerfile, _ := readText(b.Dockerfile) // the build reports a file that cannot be read
+			what += regexp.MustCompile(`nginx|haproxy`).FindString(dockerfile + b.Inline)
+		}
+	}
+	return strings.Contains(what, "nginx") || strings.Contains(what, "proxy") ||
+		slices.ContainsFunc(s.texts, func(t text) bool { return strings.Contains(t.value, "_pass ") })
 }
 
 func count(n uint64) int32 { return int32(min(n, math.MaxInt32)) }
