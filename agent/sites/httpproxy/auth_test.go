@@ -18,14 +18,14 @@ import (
 )
 
 // The hashes are from openssl.
-const htpasswd = "\ufeffapr:$apr1$uQuv2C.I$FKvefrWnwDwKKQLcn5dJQ0\r\n# note\nsha:{SHA}zNktil/Z2OZYj1TuhevHHchq4k8=:note\nplain:x\n"
+const passwordFile = "\ufeffapr:$apr1$uQuv2C.I$FKvefrWnwDwKKQLcn5dJQ0\r\n# note\nsha:{SHA}zNktil/Z2OZYj1TuhevHHchq4k8=:note\nplain:x\n"
 
 func TestBasicAuth(t *testing.T) {
 	const password = "a password of some length"
 	s := newSite(t, Config{})
 	s.route(&routing.Rule{Status: 200, BasicAuth: &routing.BasicAuth{Realm: `a"b`, Users: "users"}})
 	s.get("/").want(503)
-	err := s.proxy.SetUsers("users", append([]byte(htpasswd+"bcrypt:"), must(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost))...))
+	err := s.proxy.SetUsers("users", append([]byte(passwordFile+"bcrypt:"), must(bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost))...))
 	equal(t, "the error names the line", strings.HasPrefix(fmt.Sprint(err), "line 4 "), true)
 	login := func(name, password string) reply {
 		return s.get("/", "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(name+":"+password)))

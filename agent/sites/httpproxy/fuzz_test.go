@@ -68,7 +68,7 @@ func FuzzProxyHeader(f *testing.F) {
 }
 
 func FuzzUsers(f *testing.F) {
-	f.Add(htpasswd)
+	f.Add(passwordFile)
 	f.Fuzz(func(t *testing.T, file string) {
 		parsed, _ := parseUsers([]byte(file))
 		for name, u := range parsed.byName {
