@@ -155,6 +155,7 @@ func TestOnlyRecordedFilesGo(t *testing.T) {
 func TestALinkedDataFolderStaysUsable(t *testing.T) {
 	dir := t.TempDir()
 	shell(t, dir, "mkdir -p disk/raft; touch disk/lock; ln -s disk link")
+	shell(t, dir, "space=disk/images/$(cat /proc/sys/kernel/random/uuid); mkdir -p $space disk/images/uploads; touch $space/sha256-0")
 	for steps := 1; steps >= 0; steps-- {
 		var p plan
 		testkit.Must(t, planFolder(&p, "", folder{dir: dir + "/link", content: serverContent}, nil))
