@@ -3,7 +3,7 @@
 
 : "${release:?}" # from run.sh
 
-main_steps='example logs seccomp volumes site limits series oom refusal agent_restart network firewall reboot local_cluster'
+main_steps='example logs seccomp volumes site push limits series oom refusal agent_restart network firewall reboot local_cluster'
 
 default_steps() { echo "$main_steps"; }
 
@@ -64,6 +64,13 @@ step_site() {
 	start_site
 	prints 'Seccomp:.2' on 1 'cat /proc/$(cat /sys/fs/cgroup/holt/pods-sites/cgroup.procs)/status'
 	kubectl delete -f examples/site/
+}
+
+step_push() {
+	on 1 'holt push bin/images/whoami-2.tar'
+	kubectl run pushed --image=holt.local/default/whoami:2
+	kubectl wait pod/pushed --for=condition=Ready --timeout=300s
+	kubectl delete pod pushed
 }
 
 step_limits() {

@@ -15,11 +15,12 @@ cp usr/share/base-passwd/passwd.master etc/passwd
 cp usr/share/base-passwd/group.master etc/group
 cp usr/share/openssh/sshd_config etc/ssh/
 ssh-keygen -q -t ed25519 -N '' -C '' -f etc/ssh/ssh_host_ed25519_key
-mkdir -p usr/local/bin srv etc/systemd/system/{multi-user,network-online}.target.wants
+mkdir -p usr/local/bin srv var/log/journal etc/systemd/system/{multi-user,network-online}.target.wants
 ln -s /usr/lib/systemd/system/{ssh,systemd-networkd}.service etc/systemd/system/multi-user.target.wants/
 ln -s /usr/lib/systemd/system/systemd-networkd-wait-online.service etc/systemd/system/network-online.target.wants/
 for unit in systemd-hwdb-update serial-getty@ttyAMA0; do ln -s /dev/null "etc/systemd/system/$unit.service"; done
-rm -f etc/hostname
+rm -rf var/run etc/hostname
+ln -s /run var/run
 truncate -s 0 etc/resolv.conf etc/machine-id var/lib/dpkg/status
 
 # The initrd loads the drivers of the disk, in the order of their dependencies.
