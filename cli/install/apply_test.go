@@ -120,6 +120,11 @@ func TestApplyOrdersWaitsAndRepeats(t *testing.T) {
 	m.equal(before, m.revision(api, path))
 	m.equal(0, len(m.restarted))
 
+	// An object of a known kind passes the folder's new webhook too.
+	var later atomic.Int32
+	m.must(m.apply(time.Minute, "1.yaml", strings.Replace(widget, "name: w", "name: w1", 1), "2.yaml", slowWebhook(t, &later)))
+	m.equal(int32(2), later.Load())
+
 	// An object that waits does not hold up the next object.
 	err := m.apply(0, "1.yaml", strings.Replace(widget, "Widget", "Gadget", 1), "2.yaml", strings.Replace(widget, "name: w", "name: w2", 1))
 	wantError(t, err, "--apply-timeout 0s has passed")
