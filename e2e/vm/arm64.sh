@@ -4,6 +4,8 @@
 # shellcheck source=/dev/null # it is checked by itself
 source "${here:?}/one.sh"
 
+export longest_wait=900 # a reboot takes more than five minutes on a busy host
+
 default_steps() { echo platform apply "${main_steps:?}"; }
 
 # The first boot has no memory controller, as with Raspberry Pi OS.

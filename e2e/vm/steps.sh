@@ -23,9 +23,9 @@ report_failure() {
 	[ -z "${step:-}" ] || tail -n 20 "$1/$step.log" >&3
 }
 
-# eventually COMMAND... repeats a command until it succeeds, for five minutes at most.
+# eventually COMMAND... repeats a command until it succeeds, for longest_wait seconds or five minutes.
 eventually() {
-	local end=$((SECONDS + 300))
+	local end=$((SECONDS + ${longest_wait:-300}))
 	until "$@"; do
 		((SECONDS < end)) || { echo "never succeeded: $*"; return 1; }
 		sleep 2
