@@ -263,6 +263,9 @@ export interface PlanRequest {
   enforceNamespace?: boolean;
   serverSide?: boolean;
   forceConflicts?: boolean;
+  fieldManager?: string;
+  adopt?: Array<string>;
+  replace?: Array<string>;
   edit?: Edit;
 }
 
