@@ -63,7 +63,7 @@ func TestTheKeysOfARemovedServerStay(t *testing.T) {
 	testkit.Must(t, err)
 	cluster.StartTLS()
 	defer cluster.Close()
-	testkit.Must(t, id.SaveKubeconfig(server.Path("admin.kubeconfig"), cluster.URL, "a"))
+	testkit.Must(t, os.WriteFile(server.Path("admin.kubeconfig"), id.Kubeconfig(cluster.URL, "a"), 0o600))
 	shell(t, server.Path(""), "mkdir raft; touch lock keyring.json")
 
 	var out strings.Builder

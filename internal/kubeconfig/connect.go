@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
 
@@ -35,11 +36,19 @@ func (c *Context) ConnectAll(ctx context.Context, userAgent string) (*client.Cli
 		return nil, fmt.Errorf("kubeconfig %s: %w", c.paths, err)
 	}
 	config.GetClientCertificate = l.certificate
-	api, err := client.New(c.servers, config, userAgent)
+	api, err := client.NewPatient(c.servers, config, userAgent, c.patience())
 	if err == nil {
 		api.Login = l
 	}
 	return api, err
+}
+
+// patience is how long a server may be silent. Giving up early helps only if there is another server to ask.
+func (c *Context) patience() time.Duration {
+	if len(c.servers) == 1 {
+		return 10 * time.Second
+	}
+	return time.Second
 }
 
 // trust accepts only a server of the cluster. Without a CA it takes this machine's CAs, for a proxy with a public name.

@@ -2,6 +2,7 @@ package kubeconfig
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"net"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -25,7 +27,7 @@ type fixture struct {
 	ann      pki.Identity
 }
 
-func newFixture(t *testing.T, serverGroup string) fixture {
+func newFixture(t *testing.T, serverGroup string, changes ...func(*http.Server)) fixture {
 	long := time.Now().AddDate(-2, 0, 0)
 	authority, err := pki.NewAuthority(long)
 	testkit.Must(t, err)
@@ -46,6 +48,9 @@ func newFixture(t *testing.T, serverGroup string) fixture {
 	web.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
 	web.TLS, err = issue(pki.Subject{User: "s", Groups: []string{serverGroup}, IPs: []net.IP{{127, 0, 0, 1}}}, time.Now()).ServerTLS()
 	testkit.Must(t, err)
+	for _, change := range changes {
+		change(web.Config)
+	}
 	web.StartTLS()
 	t.Cleanup(web.Close)
 	f, old := fixture{t, t.TempDir(), web.URL, issue(pki.Subject{User: "ann"}, time.Now())}, issue(pki.Subject{User: "old"}, long)
@@ -89,6 +94,21 @@ func (f fixture) want(paths, want string) {
 	}
 }
 
+func TestTheOnlyServerMayBeSlow(t *testing.T) {
+	testkit.Slow(t)
+	f := newFixture(t, pki.ServersGroup, func(s *http.Server) {
+		s.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
+			sleep.For(t.Context(), 2*time.Second) // this delay is the fault, and no wait for a condition
+			return ctx
+		}
+	})
+	c, err := Connect(t.Context(), f.config("", "token: t"), "test")
+	testkit.Must(t, err)
+	defer c.Close()
+	_, err = c.Fetch(t.Context(), "/")
+	testkit.Must(t, err)
+}
+
 func TestUsers(t *testing.T) {
 	f := newFixture(t, pki.ServersGroup)
 	for _, c := range [][2]string{
@@ -129,8 +149,7 @@ func TestOnlyAVerifiedServerGetsTheToken(t *testing.T) {
 
 func TestFiles(t *testing.T) {
 	f := newFixture(t, pki.ServersGroup)
-	testkit.Must(t, f.ann.SaveKubeconfig(f.dir+"/new/a:b", f.url, `odd: "name"`))
-	f.want(f.dir+"/new/a:b", "certificate ann")
+	f.want(f.write("a:b", string(f.ann.Kubeconfig(f.url, `odd: "name"`))), "certificate ann")
 	f.want(f.dir+"/absent::"+f.write("first", "users: [{name: u, user: {token: first}}]")+":"+f.config("", "token: second"), "[Bearer first]")
 	f.want(f.dir+"/absent", "--kubeconfig or KUBECONFIG")
 	c, err := Load(f.write("several", `

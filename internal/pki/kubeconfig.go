@@ -3,11 +3,7 @@ package pki
 import (
 	"encoding/base64"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
-
-	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // Kubeconfig returns the text of a kubeconfig for the identity at the server's URL.
@@ -33,12 +29,4 @@ contexts:
     user: %s
 current-context: holt
 `, server, b64(id.AuthorityPEM), user, b64(id.CertPEM), b64(id.KeyPEM), user)
-}
-
-// SaveKubeconfig writes a kubeconfig that only its owner may read.
-func (id Identity) SaveKubeconfig(path, server, user string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return datadir.WriteFile(path, id.Kubeconfig(server, user))
 }
