@@ -211,5 +211,3 @@ func shortID(img image.Image) string {
 	id := strings.TrimPrefix(img.ID, "sha256:")
 	return id[:min(len(id), 12)]
 }
-
-func megabytes(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) }

@@ -55,6 +55,8 @@ func copyImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder st
 	if bar.End(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds all %d pushed images; %d files with %.1f MB were copied\n", target, r.Manifests, r.Blobs, float64(r.Bytes)/1e6)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds all %d pushed images; %d files with %s were copied\n", target, r.Manifests, r.Blobs, megabytes(r.Bytes))
 	return err
 }
+
+func megabytes(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) }

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
+
+	"github.com/holt-project/holt/server/diff"
 )
 
 // position is a line of a file. Line 0 stands for the whole file.
@@ -56,12 +57,7 @@ func (r *report) lines(messages []message) (lines []string) {
 		if m.line > 0 {
 			place += ":" + strconv.Itoa(m.line)
 		}
-		lines = append(lines, strings.Map(func(c rune) rune {
-			if !unicode.IsPrint(c) {
-				return unicode.ReplacementChar
-			}
-			return c
-		}, fmt.Sprintf("%s: %.1000s", place, m.text)))
+		lines = append(lines, diff.Printable(fmt.Sprintf("%s: %.1000s", place, m.text)))
 	}
 	return lines
 }
