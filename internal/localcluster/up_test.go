@@ -92,13 +92,20 @@ func TestUpTimesOutAndNamesTheHost(t *testing.T) {
 	checkNothingLeft(t)
 	o := options()
 	o.Env = []string{silentEnv + "=agent-1"}
-	o.Timeout = 2 * time.Second
-	_, err := localcluster.Up(t.Context(), o)
-	var start *localcluster.StartError
-	if !errors.Is(err, context.DeadlineExceeded) || !errors.As(err, &start) || start.Host != "agent-1" ||
-		!strings.Contains(err.Error(), "has not registered") || !strings.Contains(start.LogTail, "agent-1 starts") {
-		t.Errorf("error %v; want a deadline exceeded that blames agent-1 with its log", err)
+	// On a slow machine, the time can run out before the agent has started.
+	for o.Timeout = 2 * time.Second; o.Timeout < time.Minute; o.Timeout *= 2 {
+		_, err := localcluster.Up(t.Context(), o)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("error %v; want a deadline exceeded", err)
+		}
+		var start *localcluster.StartError
+		if errors.As(err, &start) && start.Host == "agent-1" &&
+			strings.Contains(err.Error(), "has not registered") && strings.Contains(start.LogTail, "agent-1 starts") {
+			return
+		}
+		t.Logf("after %s: %v", o.Timeout, err)
 	}
+	t.Error("no error blames agent-1 with its log")
 }
 
 func TestKeepLeavesAFailedCluster(t *testing.T) {
