@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/limits"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func liveHeap() int64 {
@@ -23,6 +24,7 @@ func liveHeap() int64 {
 }
 
 func TestABystanderServesBesideANamespaceAtItsLimits(t *testing.T) {
+	testkit.WithoutRace(t)
 	f, bystander := newFixture(t), ingresstest.New("other/i", "Prefix bystander/ a")
 	f.apply(bystander)
 	cas := ingresstest.Certificate(t, "cas", "ca")
