@@ -91,6 +91,9 @@ func (b *bench) startDatabase(ctx context.Context, column int, image string) err
 	if err := b.createWithClaim(ctx, column, pod, "1Gi"); err != nil {
 		return err
 	}
+	if _, err := b.cluster.AwaitPods(ctx, namespace, "class="+classes[column], 1, nil); err != nil {
+		return err
+	}
 	return harness.AwaitCommand(ctx, "pgbench has made its tables", func(ctx context.Context) error {
 		_, err := b.pgbench(ctx, column, "--initialize", "--scale=5")
 		return err
