@@ -20,7 +20,9 @@ const Protocol = "holt-raft/1"
 var Protocols = []string{"h2", "http/1.1", Protocol}
 
 const (
-	handshakeTimeout = 5 * time.Second
+	// handshakeTimeout is that of kube-apiserver, and longer than the 10 s of kubectl. A client of TLS 1.3 sends its request
+	// before the server has finished. If the server gave up first, the client could not tell whether its write was applied.
+	handshakeTimeout = 32 * time.Second
 	maxHandshakes    = 4096 // some 10 KB each
 	// maxFromOne bounds the handshakes of one address, so that one stranger cannot take all. A hundred commands of one
 	// machine at once are no flood, nor are the users behind one router.
