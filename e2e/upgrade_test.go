@@ -97,11 +97,19 @@ type upgrade struct {
 func startReleased(t *testing.T, release string, size harness.Size) *upgrade {
 	u := &upgrade{t: t, link: filepath.Join(t.TempDir(), "holt")}
 	u.install(releasedBinary(t, release))
-	p := programs
-	p.Holt = u.link
-	u.cluster = ownClusterOf(t, p, size)
+	u.cluster = releasedCluster(t, u.link, size)
 	awaitMembers(t, u.cluster, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 	return u
+}
+
+// releasedCluster starts a cluster of a release's binary. The election timeouts of v0.1.0 and v0.2.0 do not grow. With their
+// defaults, the load of other tests can leave the servers without a leader for longer than a write waits.
+func releasedCluster(t *testing.T, binary string, size harness.Size) *harness.Cluster {
+	t.Helper()
+	p := programs
+	p.Holt = binary
+	size.ServerFlags = map[string]string{"heartbeat-timeout": "2s", "election-timeout": "2s"}
+	return ownClusterOf(t, p, size)
 }
 
 // releasedBinary returns the absolute path of a release's binary. If that is missing, it skips the test. With

@@ -28,9 +28,8 @@ import (
 // Then one server gets a key, and the machines go to a broken binary and to a good one. No container restarts.
 func TestUpgradeCommand(t *testing.T) {
 	sideBySide(t, long)
-	released := programs
-	released.Holt = releasedBinary(t, "v0.2.0")
-	shared, err := os.ReadFile(released.Holt)
+	released := releasedBinary(t, "v0.2.0")
+	shared, err := os.ReadFile(released)
 	testkit.Must(t, err)
 	old, err := os.ReadFile(programs.Holt)
 	testkit.Must(t, err)
@@ -42,7 +41,7 @@ func TestUpgradeCommand(t *testing.T) {
 	signer.WriteSigned(t, goodFile, good)
 	signer.WriteSigned(t, brokenFile, broken)
 
-	c := ownClusterOf(t, released, harness.Size{Servers: 3, Agents: 1, Combined: true})
+	c := releasedCluster(t, released, harness.Size{Servers: 3, Agents: 1, Combined: true})
 	u := &upgrade{t: t, cluster: c}
 	testkit.Must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade-command.yaml")
@@ -58,7 +57,7 @@ func TestUpgradeCommand(t *testing.T) {
 
 	// The release's command knows no signatures. The release's binary accepts the settings of a machine with a key.
 	signer.WriteKey(t, c.Local.UpgradeKeyFile("server-2"))
-	u.commandOf(released.Holt, 1, "server server-1: the binary is refused: server server-2 requires", "--to", goodFile)
+	u.commandOf(released, 1, "server server-1: the binary is refused: server server-2 requires", "--to", goodFile)
 	signedRelease := filepath.Join(t.TempDir(), "holt")
 	signer.WriteSigned(t, signedRelease, shared)
 	u.command(0, "all checks passed: 4 to upgrade", "--to", signedRelease, "--dry-run")
@@ -74,7 +73,7 @@ func TestUpgradeCommand(t *testing.T) {
 	testkit.Must(t, c.Local.Kill(within(t, bound), "agent-1"))
 	testkit.Must(t, c.Local.Start(within(t, bound), "agent-1"))
 	u.command(0, "done: 0 upgraded", "--to", goodFile)
-	if now, err := os.ReadFile(released.Holt); err != nil || !bytes.Equal(now, shared) {
+	if now, err := os.ReadFile(released); err != nil || !bytes.Equal(now, shared) {
 		t.Errorf("the hosts' shared binary has changed: %v", err)
 	}
 }
