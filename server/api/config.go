@@ -99,8 +99,8 @@ type Config struct {
 const (
 	// maxRequestTimeout also bounds a request that asks for a longer timeout, as in Kubernetes.
 	maxRequestTimeout = time.Minute
-	// leaderWait is how long a write looks for a leader. Any election is over by then, so a longer wait means that the
-	// majority is lost.
+	// leaderWait is how long a write looks for a leader. With the default timeouts any election is over by then, so a
+	// longer wait usually means that the majority is lost.
 	leaderWait = 10 * time.Second
 	// maxBody is Kubernetes' limit on the body of a request, in bytes.
 	maxBody = 3 << 20
