@@ -9,7 +9,10 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/internal/upgrade/upgradetest"
 	"github.com/holt-project/holt/server/admin"
@@ -76,4 +79,29 @@ func TestEveryServerMustTellItsKeys(t *testing.T) {
 			}
 		}
 	}
+}
+
+// slowServer answers after that time, and has no keys.
+type slowServer time.Duration
+
+func (s slowServer) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !sleep.For(r.Context(), time.Duration(s)) {
+		return nil, r.Context().Err()
+	}
+	w := httptest.NewRecorder()
+	admin.WriteJSON(w, http.StatusOK, upgrade.Status{})
+	return w.Result(), nil
+}
+
+// A server with 2% of a core needs 35 s to hash its binary. holt upgrade waits a minute for the answer or the refusal.
+func TestASlowServerHasTimeToTellItsKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for delay, want := range map[time.Duration]bool{35 * time.Second: true, time.Hour: false} {
+			w, began := httptest.NewRecorder(), time.Now()
+			_, ok := requireKeys(w, httptest.NewRequest(http.MethodPost, "/", nil), slowServer(delay), []consensus.Member{{Name: "a", Address: "a"}})
+			if took := time.Since(began); ok != want || took >= time.Minute {
+				t.Errorf("with a delay of %s: got %t after %s: %s", delay, ok, took, w.Body)
+			}
+		}
+	})
 }

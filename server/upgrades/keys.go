@@ -8,11 +8,16 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/consensus"
 )
+
+// keysTimeout bounds the wait for a live server, which hashes its binary before its first answer. The transport notices a dead
+// server by itself. holt upgrade waits longer, so it gets the server's name.
+const keysTimeout = 45 * time.Second
 
 // requireKeys asks all servers for their keys if the request stages or runs a binary, and puts the keys into the request's
 // header. It responds with an error if a server does not tell its keys, because that server may be the only one with keys.
@@ -34,7 +39,7 @@ func requireKeys(w http.ResponseWriter, r *http.Request, transport http.RoundTri
 }
 
 func keysOf(ctx context.Context, transport http.RoundTripper, address string) (upgrade.Keys, error) {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, keysTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+address+upgrade.Path, nil)
 	if err != nil {
