@@ -43,16 +43,30 @@ func TestLimitsOfSitesHoldForOneNamespace(t *testing.T) {
 	slow := "ImplementationSpecific h/" + strings.Repeat(`[B-\x{1e942}]`, 100_000) + " a"
 	refused(admin.Create(ctx, siteIngresses, ingresstest.New("slow", slow, "use-regex: true")), "site-patterns")
 
-	gateways := schema.GroupVersionResource{Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gateways"}
-	createGateway := func(name string) error {
-		var listeners []any
-		for port := 9000; port < 9060; port++ {
-			listeners = append(listeners, map[string]any{"name": fmt.Sprint("l", port), "port": port, "protocol": "HTTP"})
-		}
-		return admin.Create(ctx, gateways, &unstructured.Unstructured{Object: map[string]any{"apiVersion": gateways.GroupVersion().String(),
-			"kind": "Gateway", "metadata": map[string]any{"namespace": "default", "name": name},
-			"spec": map[string]any{"gatewayClassName": "other", "listeners": listeners}}})
+	var listeners []any
+	for port := 9000; port < 9060; port++ {
+		listeners = append(listeners, map[string]any{"name": fmt.Sprint("l", port), "port": port, "protocol": "HTTP"})
 	}
-	allSucceed(t, createGateway("a"))
-	refused(createGateway("b"), "gateway-ports")
+	allSucceed(t, admin.Create(ctx, gateways, gateway("a", listeners)))
+	refused(admin.Create(ctx, gateways, gateway("b", listeners)), "gateway-ports")
+}
+
+// The definition's rules compare all pairs of listeners, and read the most fields if only the hosts differ.
+func TestLargestGatewayIsValid(t *testing.T) {
+	t.Parallel()
+	c := config(t, "s1")
+	run(t, c)
+	var listeners []any
+	for i := range 64 {
+		listeners = append(listeners, map[string]any{"name": fmt.Sprint("l", i), "port": 80, "protocol": "HTTP", "hostname": fmt.Sprint(i, ".example")})
+	}
+	allSucceed(t, api(t, c).Create(t.Context(), gateways, gateway("a", listeners)))
+}
+
+var gateways = schema.GroupVersionResource{Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gateways"}
+
+func gateway(name string, listeners []any) *unstructured.Unstructured {
+	return &unstructured.Unstructured{Object: map[string]any{"apiVersion": gateways.GroupVersion().String(),
+		"kind": "Gateway", "metadata": map[string]any{"namespace": "default", "name": name},
+		"spec": map[string]any{"gatewayClassName": "other", "listeners": listeners}}}
 }

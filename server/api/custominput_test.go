@@ -105,6 +105,15 @@ func TestRuleThatCostsTooMuchAtRunTime(t *testing.T) {
 	c.must("POST", widgets, widget("a", `{"f0":"`+strings.Repeat("a", 20_000)+`"}`), 422).has(t, "cost limit exceeded")
 }
 
+// Reading a field has a cost of 1, but takes time for each field of the item's schema.
+func TestRuleThatIsSlowerThanItsCost(t *testing.T) {
+	testkit.WithoutRace(t)
+	c := newWidgetCluster(t, manyFields(1, `{type: array, maxItems: 200, items: `+manyFields(1000, "{type: integer}")+`,
+		x-kubernetes-validations: [{rule: "self.all(a, self.all(b, a.f0 == b.f0))"}]}`))
+	c.must("POST", widgets, widget("a", `{"f0":[`+strings.Repeat(`{"f0":1},`, 199)+`{"f0":1}]}`), 422).has(t, "rules take too long")
+	c.must("POST", widgets, widget("a", `{"f0":[{"f0":1}]}`), 201)
+}
+
 func TestDeepNesting(t *testing.T) {
 	testkit.WithoutRace(t)
 	c := newWidgetCluster(t, widgetSpec)

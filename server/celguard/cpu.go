@@ -8,22 +8,22 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// LimitCPU calls evaluate with a context that ends once the call has used this much processor time, and reports whether
-// the time was enough. Time spent waiting for a processor does not count, so a busy server refuses no cheap expression.
-func LimitCPU(limit time.Duration, evaluate func(context.Context)) (enough bool) {
+// WithCPULimit is like context.WithTimeoutCause, but counts the processor time of the calling goroutine. Waiting does not
+// count, so a busy server refuses no cheap expression. The same goroutine must call end, once.
+func WithCPULimit(parent context.Context, limit time.Duration, cause error) (ctx context.Context, end func()) {
 	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(parent)
 	used := threadClock()
-	end := used() + limit
+	deadline := used() + limit
 	watch := time.AfterFunc(limit, func() {
-		defer cancel()
-		for ctx.Err() == nil && used() < end {
+		defer cancel(cause)
+		for ctx.Err() == nil && used() < deadline {
 			sleep.For(ctx, limit/20)
 		}
 	})
-	defer watch.Stop()
-	evaluate(ctx)
-	return ctx.Err() == nil
+	return ctx, func() {
+		watch.Stop()
+		cancel(nil)
+		runtime.UnlockOSThread()
+	}
 }

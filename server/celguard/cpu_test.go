@@ -2,6 +2,7 @@ package celguard_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -10,14 +11,17 @@ import (
 
 func TestOnlyProcessorTimeCounts(t *testing.T) {
 	const limit = 100 * time.Millisecond
-	if !celguard.LimitCPU(limit, func(context.Context) { <-time.After(2 * limit) }) {
+	tooSlow := errors.New("too slow")
+	ctx, end := celguard.WithCPULimit(t.Context(), limit, tooSlow)
+	defer end()
+	select {
+	case <-ctx.Done():
 		t.Error("waiting used the time up")
+	case <-time.After(2 * limit):
 	}
-	spin := func(ctx context.Context) {
-		for began := time.Now(); ctx.Err() == nil && time.Since(began) < time.Minute; {
-		}
+	for began := time.Now(); ctx.Err() == nil && time.Since(began) < time.Minute; {
 	}
-	if celguard.LimitCPU(limit, spin) {
-		t.Error("computing was not stopped")
+	if err := context.Cause(ctx); !errors.Is(err, tooSlow) {
+		t.Errorf("after computing: %v", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apiextensions-apiserver/pkg/apihelpers"
 	structural "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel"
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel/model"
@@ -28,7 +29,15 @@ import (
 const maxDepth = 128
 
 // rulesTime is the processor time for the rules of one object. Some operations are slower than their cost says.
-const rulesTime = 800 * time.Millisecond
+//
+// The definitions of Kubernetes' own groups are written for its cost limits alone, and users cannot simplify them. Their
+// largest valid objects, such as a Gateway with 64 listeners, must pass on a slow processor too.
+func rulesTime(group string) time.Duration {
+	if apihelpers.IsProtectedCommunityGroup(group) {
+		return 10 * time.Second
+	}
+	return 800 * time.Millisecond
+}
 
 // validator holds what a version compiles at its first write.
 type validator struct {
@@ -37,6 +46,7 @@ type validator struct {
 	whole, status schemavalidation.SchemaValidator // status is nil if the schema has no such field
 	patterns      *crdspec.Patterns
 	rules         *cel.Validator // nil without rules
+	rulesTime     time.Duration
 }
 
 func newValidator(v *version, index int) (*validator, error) {
@@ -52,7 +62,8 @@ func newValidator(v *version, index int) (*validator, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &validator{schema: s, openAPI: openAPI, whole: whole, patterns: crdspec.NewPatterns(props)}
+	c := &validator{schema: s, openAPI: openAPI, whole: whole, patterns: crdspec.NewPatterns(props),
+		rulesTime: rulesTime(v.resource.definition.Load().Spec.Group)}
 	if c.rules, err = crdspec.NewRules(s); err != nil {
 		return nil, err
 	}
@@ -123,11 +134,10 @@ func (c *validator) evaluate(errs field.ErrorList, next, old any, options ...cel
 		return append(errs, field.Invalid(nil, nil,
 			"some validation rules were not checked because the object was invalid; correct the existing errors to complete validation"))
 	}
-	var failed field.ErrorList
-	enough := celguard.LimitCPU(rulesTime, func(ctx context.Context) {
-		failed, _ = c.rules.Validate(ctx, nil, c.schema, next, old, celconfig.RuntimeCELCostBudget, options...)
-	})
-	if !enough && len(failed) > 0 {
+	ctx, end := celguard.WithCPULimit(context.Background(), c.rulesTime, nil)
+	defer end()
+	failed, _ := c.rules.Validate(ctx, nil, c.schema, next, old, celconfig.RuntimeCELCostBudget, options...)
+	if ctx.Err() != nil && len(failed) > 0 {
 		return append(errs, field.Forbidden(nil, "the validation rules take too long: shorten the object's lists, or simplify the rules"))
 	}
 	return append(errs, failed...)

@@ -66,13 +66,7 @@ func (in invocation) apply(ctx context.Context, t *attempt, mutation *expression
 	if err != nil {
 		return err
 	}
-	e, end := in.policy.programs().compiler.Begin(ctx, t.inputs(v, in.params))
-	defer end()
-	value, err := e.Eval(mutation)
-	if err != nil {
-		return err
-	}
-	result, err := expression.Unstructured(value)
+	result, err := in.policy.programs().evalMutation(ctx, mutation, t.inputs(v, in.params))
 	if err != nil {
 		return err
 	}
@@ -81,6 +75,16 @@ func (in invocation) apply(ctx context.Context, t *attempt, mutation *expression
 		return err
 	}
 	return t.replace(ctx, v, data, true)
+}
+
+func (p *programs) evalMutation(ctx context.Context, mutation *expression.Program, inputs expression.Inputs) (any, error) {
+	e, end := p.compiler.Begin(ctx, inputs)
+	defer end()
+	value, err := e.Eval(mutation)
+	if err != nil {
+		return nil, err
+	}
+	return expression.Unstructured(value)
 }
 
 // mutated returns the JSON of v's object after an apply configuration or a JSON patch.

@@ -3,7 +3,7 @@
 //
 // Invariants:
 //
-//   - An expression and an Evaluation have Kubernetes' cost limits. An Evaluation also has a time limit.
+//   - An expression and an Evaluation have Kubernetes' cost limits. An Evaluation also has a limit of processor time.
 //   - Package celguard bounds each call of an expensive function.
 //
 // One goroutine uses a Compiler or an Evaluation. Any goroutine may use a Program.

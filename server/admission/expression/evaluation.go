@@ -11,9 +11,11 @@ import (
 	"github.com/google/cel-go/interpreter"
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	"k8s.io/apiserver/pkg/cel/lazy"
+
+	"github.com/holt-project/holt/server/celguard"
 )
 
-// timeLimit bounds an Evaluation. Cost alone does not bound time, because some operations are slower than their cost says.
+// timeLimit bounds the processor time of an Evaluation. Some operations are slower than their cost says.
 const timeLimit = time.Second
 
 var (
@@ -32,9 +34,10 @@ type Evaluation struct {
 	cost      uint64
 }
 
-// Begin starts an evaluation, and the caller must call end. Once all expressions are compiled, any goroutine may call Begin.
+// Begin starts an evaluation, which the calling goroutine must use and end.
+// Once all expressions are compiled, any goroutine may call Begin.
 func (c *Compiler) Begin(ctx context.Context, inputs Inputs) (e *Evaluation, end func()) {
-	ctx, end = context.WithTimeoutCause(ctx, timeLimit, errTime)
+	ctx, end = celguard.WithCPULimit(ctx, timeLimit, errTime)
 	e = &Evaluation{ctx: ctx, inputs: inputs, variables: lazy.NewMapValue(c.variables)}
 	for name, p := range c.defined {
 		started := false
@@ -60,7 +63,7 @@ func (e *Evaluation) Eval(p *Program) (ref.Val, error) {
 		return nil, fmt.Errorf("compilation error: %w", p.Err)
 	case e.cost > celconfig.RuntimeCELCostBudget:
 		return nil, errCost
-	case e.cost > celconfig.CheckFrequency && e.ctx.Err() != nil: // a stalled server does not fail cheap expressions
+	case e.cost > celconfig.CheckFrequency && e.ctx.Err() != nil: // converting a large input does not fail cheap expressions
 		return nil, context.Cause(e.ctx)
 	}
 	v, details, err := p.program.ContextEval(e.ctx, e)

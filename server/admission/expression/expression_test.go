@@ -2,6 +2,7 @@ package expression
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,7 +15,7 @@ var large = map[string]any{"text": strings.Repeat("a", 1<<20), "list": make([]in
 
 func largeObject(name string) (any, bool) { return large, name == Object }
 
-// The tests run in bubbles, where computing takes no time.
+// In a bubble, computing never reaches the time limit.
 func TestExpensiveExpressions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCompiler(Scope{})
@@ -62,7 +63,7 @@ func TestGuardedFunctionsKeepTheirResults(t *testing.T) {
 	})
 }
 
-func TestExpressionsShareCostAndTime(t *testing.T) {
+func TestExpressionsShareCost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCompiler(Scope{})
 		e, end := c.Begin(t.Context(), largeObject)
@@ -74,14 +75,31 @@ func TestExpressionsShareCostAndTime(t *testing.T) {
 		if !errors.Is(err, errCost) {
 			t.Errorf("after the budget: %v", err)
 		}
-		slow, end := c.Begin(t.Context(), func(name string) (any, bool) {
-			time.Sleep(10 * time.Millisecond)
+	})
+}
+
+func TestOnlyProcessorTimeCounts(t *testing.T) {
+	c := NewCompiler(Scope{})
+	evaluate := func(t *testing.T, rounds int, delay func(time.Duration)) error {
+		p := c.Compile(fmt.Sprintf("lists.range(%d).all(x, object.short != '')", rounds))
+		e, end := c.Begin(t.Context(), func(name string) (any, bool) {
+			delay(timeLimit / 200)
 			return largeObject(name)
 		})
 		defer end()
-		began := time.Now()
-		if _, err := slow.Eval(c.Compile("object.list.all(x, object.short != '')")); !errors.Is(err, errTime) || time.Since(began) > 2*timeLimit {
-			t.Errorf("after %v: %v", time.Since(began), err)
+		_, err := e.Eval(p)
+		return err
+	}
+	synctest.Test(t, func(t *testing.T) {
+		if err := evaluate(t, 400, time.Sleep); err != nil {
+			t.Errorf("after waiting: %v", err)
 		}
 	})
+	spin := func(d time.Duration) {
+		for began := time.Now(); time.Since(began) < d; {
+		}
+	}
+	if err := evaluate(t, 10_000, spin); !errors.Is(err, errTime) {
+		t.Errorf("after computing: %v", err)
+	}
 }

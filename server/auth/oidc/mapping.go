@@ -30,8 +30,11 @@ type mapping struct {
 	expressions authenticationcel.CELMapper
 }
 
-func (m *mapping) user(c claims) (user auth.User, err error) {
-	if !celguard.LimitCPU(expressionTime, func(ctx context.Context) { user, err = m.evaluate(ctx, c) }) {
+func (m *mapping) user(c claims) (auth.User, error) {
+	ctx, end := celguard.WithCPULimit(context.Background(), expressionTime, nil)
+	defer end()
+	user, err := m.evaluate(ctx, c)
+	if ctx.Err() != nil {
 		return user, errors.New("the expressions take too long")
 	}
 	if err != nil {
