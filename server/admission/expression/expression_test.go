@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/cel-go/common/types"
+	"golang.org/x/sys/unix"
 )
 
 var large = map[string]any{"text": strings.Repeat("a", 1<<20), "list": make([]int64, 5000), "pattern": "(a|b){1000}c", "short": "ab12"}
@@ -80,26 +81,38 @@ func TestExpressionsShareCost(t *testing.T) {
 
 func TestOnlyProcessorTimeCounts(t *testing.T) {
 	c := NewCompiler(Scope{})
-	evaluate := func(t *testing.T, rounds int, delay func(time.Duration)) error {
+	evaluate := func(t *testing.T, rounds int, delay func()) error {
 		p := c.Compile(fmt.Sprintf("lists.range(%d).all(x, object.short != '')", rounds))
 		e, end := c.Begin(t.Context(), func(name string) (any, bool) {
-			delay(timeLimit / 200)
+			delay()
 			return largeObject(name)
 		})
 		defer end()
+		began := threadTime(t)
 		_, err := e.Eval(p)
+		if used := threadTime(t) - began; used > 2*timeLimit {
+			t.Errorf("the evaluation used %v", used)
+		}
 		return err
 	}
 	synctest.Test(t, func(t *testing.T) {
-		if err := evaluate(t, 400, time.Sleep); err != nil {
+		if err := evaluate(t, 400, func() { time.Sleep(timeLimit / 200) }); err != nil {
 			t.Errorf("after waiting: %v", err)
 		}
 	})
-	spin := func(d time.Duration) {
-		for began := time.Now(); time.Since(began) < d; {
+	spin := func() {
+		for began := time.Now(); time.Since(began) < time.Millisecond; {
 		}
 	}
-	if err := evaluate(t, 10_000, spin); !errors.Is(err, errTime) {
+	if err := evaluate(t, 30_000, spin); !errors.Is(err, errTime) {
 		t.Errorf("after computing: %v", err)
 	}
+}
+
+func threadTime(t *testing.T) time.Duration {
+	var used unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &used); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(used.Nano())
 }
