@@ -43,6 +43,7 @@ type Client struct {
 	upgrades *http.Client
 	tls      *tls.Config // nil in a client of NewFollowing
 	agent    string
+	patience time.Duration // see NewPatient; 0 in other clients
 }
 
 // Login supplies the credentials that travel in headers.
@@ -55,15 +56,20 @@ type Login interface {
 
 // New makes a client of servers, given as base URLs such as https://192.0.2.1:6443.
 func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
-	return NewPatient(servers, tls, userAgent, minTimeout)
+	return NewPatient(servers, tls, userAgent, 0)
 }
 
-// NewPatient is like New, but the client waits at least patience for a silent server.
+// NewPatient is like New, but a request fails for silence only after patience. It is for callers that do not retry.
+// A request that can be repeated still leaves a silent server quickly, and returns to it if no other server answers.
 func NewPatient(servers []string, tls *tls.Config, userAgent string, patience time.Duration) (*Client, error) {
-	c, err := newClient(servers, NewTransport(tls, patience), userAgent)
+	least := minTimeout
+	if len(servers) == 1 { // giving up early helps only if there is another server to ask
+		least = max(least, patience)
+	}
+	c, err := newClient(servers, NewTransport(tls, least), userAgent)
 	if err == nil {
-		c.tls = tls
-		c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, patience), CheckRedirect: noRedirect}
+		c.tls, c.patience = tls, patience
+		c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, least), CheckRedirect: noRedirect}
 	}
 	return c, err
 }
@@ -224,7 +230,7 @@ func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 	return resp.Body, nil
 }
 
-// Send is Stream with the whole response. It tries each server once, beginning with the server that answered last.
+// Send is Stream with the whole response. It tries each server, beginning with the server that answered last.
 func (c *Client) Send(ctx context.Context, r Request) (*http.Response, error) {
 	body, err := encode(r.Body)
 	if err != nil {
@@ -236,34 +242,43 @@ func (c *Client) Send(ctx context.Context, r Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
-	var errs error
+	for began := time.Now(); ; { // each round doubles the timeouts of the silent servers
+		resp, again, err := c.sendToEach(ctx, r, header, body)
+		if !again || time.Since(began) >= c.patience {
+			return resp, err
+		}
+	}
+}
+
+// sendToEach tries each server once. again says that a server was silent, and that the request may be repeated.
+func (c *Client) sendToEach(ctx context.Context, r Request, header http.Header, body func() (io.Reader, error)) (_ *http.Response, again bool, errs error) {
 	servers := c.order()
 	for i, server := range servers {
 		resp, sent, err := c.sendTo(ctx, server, r, header, body)
 		if err == nil {
-			return resp, nil
+			return resp, false, nil
 		}
 		if refusal := c.refusedLogin(err); refusal != nil {
-			return nil, refusal
+			return nil, false, refusal
 		}
 		var status apierrors.APIStatus
 		if errors.As(err, &status) && !unavailable(status) {
-			return nil, err
+			return nil, false, err
 		}
-		errs = errors.Join(errs, err)
+		errs, again = errors.Join(errs, err), again || wasSilent(err, sent)
 		// A server that has used up the caller's deadline without a connection is left too, because the timeout of
 		// the dial may have grown beyond that deadline.
 		if ctx.Err() == nil || !sent && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			c.failed(server, servers[(i+1)%len(servers)])
 		}
 		if ctx.Err() != nil {
-			break
+			return nil, false, errs
 		}
 		if sent && status == nil && r.Method != http.MethodGet {
-			break // it may have been carried out
+			return nil, false, errs // it may have been carried out
 		}
 	}
-	return nil, errs
+	return nil, again, errs
 }
 
 // refusedLogin adds the next step to err if a server has refused the Login. Otherwise it returns nil.
@@ -283,10 +298,17 @@ func unavailable(s apierrors.APIStatus) bool { return s.Status().Code == http.St
 
 // sendTo asks one server. sent is false if it certainly has not been reached: there was no connection to it.
 func (c *Client) sendTo(ctx context.Context, server string, r Request, header http.Header, open func() (io.Reader, error)) (resp *http.Response, sent bool, err error) {
+	release := func() {}
+	defer func() { release() }()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		// The transport looks for another connection only if the server has told that it did nothing with the request.
 		GetConn: func(string) { sent = false },
-		GotConn: func(httptrace.GotConnInfo) { sent = true },
+		GotConn: func(info httptrace.GotConnInfo) {
+			if sent = true; r.Method != http.MethodGet { // no other server may get the request now
+				release()
+				release = hold(info.Conn, c.patience)
+			}
+		},
 	})
 	url := server + r.Path
 	if r.Query != "" {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -121,7 +122,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	conn := tls.Client(raw, config)
 	if err := p.handshake(ctx, conn); err != nil {
 		_ = raw.Close() // the handshake's error is the one to report
-		return nil, fmt.Errorf("TLS handshake: %w", err)
+		return nil, fmt.Errorf("%w: %w", errHandshake, err)
 	}
 	if conn.ConnectionState().NegotiatedProtocol == "h2" { // HTTP/1 has no pings
 		raw.reply = &p.reply
@@ -170,33 +171,11 @@ func isTimeout(err error) bool {
 	return errors.As(err, &e) && e.Timeout()
 }
 
-// watchedConn fails a read when the server does not answer a ping in time, so that watches end instead of hanging.
-type watchedConn struct {
-	net.Conn
-	reply *adaptiveTimeout // nil if no pings are sent
-}
+var errHandshake = errors.New("TLS handshake")
 
-func (c *watchedConn) Read(p []byte) (int, error) {
-	if c.reply == nil {
-		return c.Conn.Read(p)
-	}
-	timeout := c.reply.get()
-	for step, wait := time.Duration(0), pingAfter; ; step, wait = step+1, timeout/replySteps {
-		began := time.Now()
-		if err := c.SetReadDeadline(began.Add(wait)); err != nil {
-			return 0, err
-		}
-		n, err := c.Conn.Read(p)
-		switch {
-		case isTimeout(err) && step < replySteps:
-			continue
-		case isTimeout(err):
-			c.reply.expired(timeout)
-		case err == nil && step > 0:
-			c.reply.succeeded((step-1)*wait + min(time.Since(began), wait))
-		}
-		return n, err
-	}
+// wasSilent reports whether a server's machine has accepted the connection, and then a handshake or a ping has timed out.
+func wasSilent(err error, connected bool) bool {
+	return connected && errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errHandshake) && errors.Is(err, context.DeadlineExceeded)
 }
 
 // IsUnknownAuthority reports whether a server has refused the client's certificate, because it does not trust its CA. It

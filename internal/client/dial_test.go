@@ -57,7 +57,7 @@ func TestPingTimeoutFollowsTheServer(t *testing.T) {
 			for range pings {
 				near, far := net.Pipe()
 				answer := time.AfterFunc(pingAfter+delay, func() { _, _ = far.Write([]byte{0}) })
-				if _, err := (&watchedConn{near, reply}).Read(make([]byte, 1)); err != nil {
+				if _, err := (&watchedConn{Conn: near, reply: reply}).Read(make([]byte, 1)); err != nil {
 					n++
 				}
 				answer.Stop()
@@ -90,7 +90,7 @@ func TestOwnStallDoesNotCountAgainstTheServer(t *testing.T) {
 			reply := &adaptiveTimeout{least: minTimeout, limit: maxReply}
 			near, far := net.Pipe()
 			answer := time.AfterFunc(stall+20*time.Millisecond, func() { _, _ = far.Write([]byte{0}) }) // the ping leaves late too
-			conn := &watchedConn{stalledConn{near, time.Now().Add(stall)}, reply}
+			conn := &watchedConn{Conn: stalledConn{near, time.Now().Add(stall)}, reply: reply}
 			if _, err := conn.Read(make([]byte, 1)); err != nil || reply.get() != minTimeout {
 				t.Errorf("after a stall of %s: %v, and a timeout of %s", stall, err, reply.get())
 			}

@@ -3,13 +3,20 @@ package client_test
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // succeeds repeats a request, each time with the timeout, until it is answered.
@@ -49,4 +56,90 @@ func TestShortDeadlineLeavesAFrozenServer(t *testing.T) {
 	c := newCluster(t)
 	good := c.serve(t, func(http.ResponseWriter, *http.Request) {})
 	succeeds(t, c.client(t, frozen(t), good.URL), 50, 300*time.Millisecond)
+}
+
+// stalling is a listener whose connections stall together, as those of a busy server do.
+type stalling struct {
+	net.Listener
+	stalled sync.RWMutex
+}
+
+// stall holds back all writes for d, or until the test ends.
+func (s *stalling) stall(t *testing.T, d time.Duration) {
+	s.stalled.Lock()
+	go func() {
+		defer s.stalled.Unlock()
+		sleep.For(t.Context(), d)
+	}()
+}
+
+func (s *stalling) Accept() (net.Conn, error) {
+	conn, err := s.Listener.Accept()
+	return stallingConn{conn, s}, err
+}
+
+type stallingConn struct {
+	net.Conn
+	server *stalling
+}
+
+func (c stallingConn) Write(p []byte) (int, error) {
+	c.server.stalled.RLock()
+	defer c.server.stalled.RUnlock()
+	return c.Conn.Write(p)
+}
+
+// A patient client has a server that stalls, and a second server.
+func TestPatienceWithSeveralServers(t *testing.T) {
+	testkit.Slow(t)
+	const short, long = 3 * time.Second, time.Minute
+	for name, c := range map[string]struct {
+		method           string
+		connected, other bool // whether the stall begins after the handshake, and whether the second server runs
+		stall, patience  time.Duration
+		want             string
+	}{
+		"a write waits for its server":          {http.MethodPost, true, true, short, long, "first"},
+		"a write gives up":                      {http.MethodPost, true, true, long, short, "i/o timeout"},
+		"an unsent write takes another server":  {http.MethodPost, false, true, long, 2 * long, "second"},
+		"an unsent write returns to its server": {http.MethodPost, false, false, short, long, "first"},
+		"a read takes another server":           {http.MethodGet, true, true, long, 2 * long, "second"},
+		"a read returns to its server":          {http.MethodGet, true, false, short, long, "first"},
+		"a read gives up":                       {http.MethodGet, false, false, long, short, "no answer within"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := newCluster(t)
+			first := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "first") }))
+			listener := &stalling{Listener: first.Listener}
+			first.Listener, first.TLS, first.EnableHTTP2 = listener, cluster.tls(t), true
+			first.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
+			first.StartTLS()
+			t.Cleanup(first.Close)
+			second := dead(t)
+			if c.other {
+				second = cluster.serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "second") }).URL
+			}
+			config, err := cluster.user.ClientTLS()
+			testkit.Must(t, err)
+			cl, err := client.NewPatient([]string{first.URL, second}, config, "test", c.patience)
+			testkit.Must(t, err)
+			t.Cleanup(cl.Close)
+			if c.connected {
+				cl.SetServers([]string{first.URL}) // on a busy machine, the second server could answer sooner
+				succeeds(t, cl, 6, time.Minute)
+				cl.SetServers([]string{first.URL, second})
+			}
+			listener.stall(t, c.stall)
+			var answer []byte
+			body, err := cl.Stream(t.Context(), client.Request{Method: c.method, Path: "/"})
+			if err == nil {
+				defer body.Close()
+				answer, err = io.ReadAll(body)
+			}
+			if got := fmt.Sprint(string(answer), err); !strings.Contains(got, c.want) {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
 }

@@ -15,6 +15,9 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
+// patience is how long the servers may be silent before a command fails.
+const patience = 10 * time.Second
+
 // Connect returns a client of only the server that the kubeconfig's current context names.
 func Connect(ctx context.Context, paths, userAgent string) (*client.Client, error) {
 	c, err := Load(paths)
@@ -36,19 +39,11 @@ func (c *Context) ConnectAll(ctx context.Context, userAgent string) (*client.Cli
 		return nil, fmt.Errorf("kubeconfig %s: %w", c.paths, err)
 	}
 	config.GetClientCertificate = l.certificate
-	api, err := client.NewPatient(c.servers, config, userAgent, c.patience())
+	api, err := client.NewPatient(c.servers, config, userAgent, patience)
 	if err == nil {
 		api.Login = l
 	}
 	return api, err
-}
-
-// patience is how long a server may be silent. Giving up early helps only if there is another server to ask.
-func (c *Context) patience() time.Duration {
-	if len(c.servers) == 1 {
-		return 10 * time.Second
-	}
-	return time.Second
 }
 
 // trust accepts only a server of the cluster. Without a CA it takes this machine's CAs, for a proxy with a public name.

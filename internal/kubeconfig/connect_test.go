@@ -94,15 +94,35 @@ func (f fixture) want(paths, want string) {
 	}
 }
 
-func TestTheOnlyServerMayBeSlow(t *testing.T) {
-	testkit.Slow(t)
-	f := newFixture(t, pki.ServersGroup, func(s *http.Server) {
+// slowFixture has a server that takes 1.5 s to accept a connection.
+func slowFixture(t *testing.T) fixture {
+	return newFixture(t, pki.ServersGroup, func(s *http.Server) {
 		s.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
-			sleep.For(t.Context(), 2*time.Second) // this delay is the fault, and no wait for a condition
+			sleep.For(t.Context(), 1500*time.Millisecond) // this delay is the fault, and no wait for a condition
 			return ctx
 		}
 	})
+}
+
+func TestTheOnlyServerMayBeSlow(t *testing.T) {
+	testkit.Slow(t)
+	f := slowFixture(t)
 	c, err := Connect(t.Context(), f.config("", "token: t"), "test")
+	testkit.Must(t, err)
+	defer c.Close()
+	_, err = c.Fetch(t.Context(), "/")
+	testkit.Must(t, err)
+}
+
+func TestASlowServerAnswersForADeadOne(t *testing.T) {
+	testkit.Slow(t)
+	f := slowFixture(t)
+	current, err := Load(f.config("", "token: t"))
+	testkit.Must(t, err)
+	dead := httptest.NewServer(nil)
+	dead.Close()
+	current.servers = append(current.servers, "https://"+dead.Listener.Addr().String())
+	c, err := current.ConnectAll(t.Context(), "test")
 	testkit.Must(t, err)
 	defer c.Close()
 	_, err = c.Fetch(t.Context(), "/")
