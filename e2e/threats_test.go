@@ -15,7 +15,7 @@ type threat struct {
 	// attacker is the row's first cell, without links and marks.
 	attacker string
 	// check tries all that the attacker cannot do. Each attempt has a control: the same request works for a user who may.
-	// The checks run side by side on one cluster, and must leave it whole.
+	// The checks share one cluster, and must leave it whole. They run in turn, because together they stall a busy server.
 	check func(*threatCluster, *testing.T)
 	// proofs name other tests of this package, or files such as testdata/own/keys.txtar.
 	proofs []string
@@ -45,14 +45,12 @@ var threats = []threat{
 
 // TestThreats checks the column "cannot" of the threat model.
 func TestThreats(t *testing.T) {
-	sideBySide(t, medium)
+	sideBySide(t, long)
 	c := newThreatCluster(t)
 	for _, row := range threats {
 		if row.check != nil {
-			t.Run(strings.ReplaceAll(row.attacker, "/", " "), func(t *testing.T) { // a slash would split the pattern of -run
-				t.Parallel()
-				row.check(c, t)
-			})
+			name := strings.ReplaceAll(row.attacker, "/", " ") // a slash would split the pattern of -run
+			t.Run(name, func(t *testing.T) { row.check(c, t) })
 		}
 	}
 }

@@ -113,7 +113,7 @@ func (c *threatCluster) anyLogin(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "manifests.yaml")
 		testkit.Must(t, os.WriteFile(file, []byte("---\n"+manifests), 0o600))
 		holt(t, "plan", "--kubeconfig", owner.kubeconfig, "-f", file)
-		out, err := exec.CommandContext(within(t, bound), programs.Holt, "plan", "--kubeconfig", tenant.kubeconfig, "-f", file).Output()
+		out, err := exec.CommandContext(within(t, bound), programs.Holt, "plan", "--kubeconfig", tenant.kubeconfig, "-f", file).CombinedOutput()
 		if err == nil || strings.Count(string(out), `User "tenant" cannot`) != objects {
 			t.Errorf("want %d refusals for %s; got %v:\n%s", objects, manifests, err, out)
 		}
