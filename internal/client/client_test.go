@@ -61,11 +61,14 @@ func (c *cluster) tls(t *testing.T) *tls.Config {
 	return config
 }
 
-func (c *cluster) serve(t *testing.T, h http.HandlerFunc) *httptest.Server {
+func (c *cluster) serve(t *testing.T, h http.HandlerFunc, changes ...func(*httptest.Server)) *httptest.Server {
 	t.Helper()
 	s := httptest.NewUnstartedServer(h)
 	s.TLS, s.EnableHTTP2 = c.tls(t), true
 	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
+	for _, change := range changes {
+		change(s)
+	}
 	s.StartTLS()
 	t.Cleanup(func() { s.CloseClientConnections(); s.Close() })
 	return s

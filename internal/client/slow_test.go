@@ -89,6 +89,41 @@ func (c stallingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+func (c *cluster) serveStalling(t *testing.T, h http.HandlerFunc) (*httptest.Server, *stalling) {
+	listener := &stalling{}
+	return c.serve(t, h, func(s *httptest.Server) { listener.Listener, s.Listener = s.Listener, listener }), listener
+}
+
+func (c *cluster) patientClient(t *testing.T, patience time.Duration, urls ...string) *client.Client {
+	t.Helper()
+	config, err := c.user.ClientTLS()
+	testkit.Must(t, err)
+	cl, err := client.NewPatient(urls, config, "test", patience)
+	testkit.Must(t, err)
+	t.Cleanup(cl.Close)
+	return cl
+}
+
+func TestTheOnlyServerMayStallInAnAnswer(t *testing.T) {
+	testkit.Slow(t)
+	c := newCluster(t)
+	stalled, goOn := context.WithCancel(t.Context())
+	defer goOn()
+	s, listener := c.serveStalling(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.(http.Flusher).Flush()
+		<-stalled.Done()
+		fmt.Fprint(w, "the rest")
+	})
+	body, err := c.patientClient(t, time.Minute, s.URL).Stream(t.Context(), client.Request{Method: http.MethodGet, Path: "/"})
+	testkit.Must(t, err)
+	defer body.Close()
+	listener.stall(t, 3*time.Second)
+	goOn()
+	if got, err := io.ReadAll(body); err != nil || string(got) != "the rest" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 // A patient client has a server that stalls, and a second server.
 func TestPatienceWithSeveralServers(t *testing.T) {
 	testkit.Slow(t)
@@ -110,21 +145,12 @@ func TestPatienceWithSeveralServers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cluster := newCluster(t)
-			first := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "first") }))
-			listener := &stalling{Listener: first.Listener}
-			first.Listener, first.TLS, first.EnableHTTP2 = listener, cluster.tls(t), true
-			first.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
-			first.StartTLS()
-			t.Cleanup(first.Close)
+			first, listener := cluster.serveStalling(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "first") })
 			second := dead(t)
 			if c.other {
 				second = cluster.serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "second") }).URL
 			}
-			config, err := cluster.user.ClientTLS()
-			testkit.Must(t, err)
-			cl, err := client.NewPatient([]string{first.URL, second}, config, "test", c.patience)
-			testkit.Must(t, err)
-			t.Cleanup(cl.Close)
+			cl := cluster.patientClient(t, c.patience, first.URL, second)
 			if c.connected {
 				cl.SetServers([]string{first.URL}) // on a busy machine, the second server could answer sooner
 				succeeds(t, cl, 6, time.Minute)
