@@ -59,7 +59,7 @@ func (t *txn) apply(op Op) (Result, *Event) {
 }
 
 func (t *txn) change(op Op) (Result, *Event) {
-	old, exists := t.objects.Get(objectKey(op.Key()))
+	old, exists := t.objects.Get(op.Key())
 	if r, failed := precondition(op, old, exists); failed {
 		return r, nil
 	}

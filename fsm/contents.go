@@ -81,7 +81,7 @@ func (v View) StagedContents() (Contents, error) {
 		return ReadContents(v.s.staged.reader())
 	}
 	c := Contents{Revision: staged.snapshot, Objects: staged.state.objects.Len(), Usage: map[string]Usage{}}
-	for o := range walk(staged.state.objects, nil) {
+	for o := range staged.state.objects.WithPrefix(nil) {
 		c.count(o.Resource, o.Raw)
 	}
 	return c, nil

@@ -26,13 +26,11 @@ func isFamily(resource string) bool {
 func (v View) listFamily(family, namespace string) iter.Seq[*Object] {
 	return func(yield func(*Object) bool) {
 		for from := family; ; {
-			it := v.s.objects.Root().Iterator()
-			it.SeekLowerBound([]byte(from))
-			_, first, ok := it.Next()
+			first, ok := firstOf(v.s.objects.From([]byte(from)))
 			if !ok || Family(first.Resource) != family {
 				return
 			}
-			for o := range walk(v.s.objects, listPrefix(first.Resource, namespace)) {
+			for o := range v.s.objects.WithPrefix(listPrefix(first.Resource, namespace)) {
 				if !yield(o) {
 					return
 				}
@@ -40,4 +38,11 @@ func (v View) listFamily(family, namespace string) iter.Seq[*Object] {
 			from = first.Resource + "\x01" // above all keys of this member
 		}
 	}
+}
+
+func firstOf(objects iter.Seq[*Object]) (*Object, bool) {
+	for o := range objects {
+		return o, true
+	}
+	return nil, false
 }

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"iter"
 	"slices"
-
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
 // ErrFuture says that a revision was asked for that the state has not reached.
@@ -16,7 +14,7 @@ var ErrFuture = errors.New("the requested revision has not been reached")
 type Past struct {
 	resource string
 	revision uint64
-	objects  *iradix.Tree[*Object]
+	objects  objectTree
 }
 
 // At returns the resource as it was at revision: the present state with the resource's later events undone, newest
@@ -33,9 +31,9 @@ func (s *Store) At(resource string, revision uint64) (Past, error) {
 	t := now.objects.Txn()
 	for _, e := range slices.Backward(later) {
 		if e.Prev == nil {
-			t.Delete(objectKey(e.Object.Key))
+			t.Delete(e.Object.Key)
 		} else {
-			t.Insert(objectKey(e.Object.Key), e.Prev)
+			t.Insert(e.Prev)
 		}
 	}
 	return Past{resource, revision, t.Commit()}, nil
@@ -57,7 +55,7 @@ func (p Past) Get(k Key) (*Object, bool) {
 	if k.Resource != p.resource {
 		return nil, false
 	}
-	return p.objects.Get(objectKey(k))
+	return p.objects.Get(k)
 }
 
 // ListFrom is View.ListFrom. Other resources are empty.

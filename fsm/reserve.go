@@ -34,7 +34,7 @@ func Refuses(s *Store, ops []Op) (refused map[int]error) {
 		}
 		grown := (&Object{Raw: op.Raw}).footprint()
 		if size+grown > limit {
-			old, exists := now.objects.Get(objectKey(op.Key()))
+			old, exists := now.objects.Get(op.Key())
 			if _, failed := precondition(op, old, exists); failed {
 				continue // Apply gives the better reason
 			}

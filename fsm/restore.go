@@ -182,7 +182,7 @@ func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced
 	done := &Replaced{Before: now.revision, Snapshot: from.revision}
 	t := now.txn(s.schema, s.cache, index)
 	t.staged = nil
-	for o := range walk(now.objects, nil) {
+	for o := range now.objects.WithPrefix(nil) {
 		if c.keeps(o.Key) {
 			done.Kept++
 		} else {
@@ -190,7 +190,7 @@ func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced
 		}
 	}
 	t.revision = max(now.revision, from.revision)
-	for o := range walk(from.objects, nil) {
+	for o := range from.objects.WithPrefix(nil) {
 		if c.keeps(o.Key) {
 			continue
 		}
@@ -234,7 +234,7 @@ func (s *Schema) fromBackup(k Key, raw []byte) ([]byte, error) {
 func (s *Store) TreatAsBackup() error {
 	now := s.state.Load()
 	t := now.txn(s.schema, s.cache, now.index)
-	for old := range walk(now.objects, nil) {
+	for old := range now.objects.WithPrefix(nil) {
 		raw, err := s.schema.fromBackup(old.Key, old.Raw)
 		if err != nil {
 			return err

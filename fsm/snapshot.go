@@ -234,7 +234,7 @@ func (t *txn) loadRecord(rec snapshotRecord) error {
 	if err != nil {
 		return err
 	}
-	if _, twice := t.objects.Get(objectKey(o.Key)); twice || t.size+o.footprint() > t.schema.maxState {
+	if _, twice := t.objects.Get(o.Key); twice || t.size+o.footprint() > t.schema.maxState {
 		return fmt.Errorf("%w: %s is there twice, or beyond what a state can hold", ErrBadSnapshot, o.Key)
 	}
 	t.put(nil, o)

@@ -147,7 +147,7 @@ func (c Replace) kept(s *state) iter.Seq[*Object] {
 	return func(yield func(*Object) bool) {
 		for i, selection := range c.Keep {
 			earlier := Replace{Keep: c.Keep[:i]}
-			for o := range walk(s.objects, objectKey(Key{selection.Resource, selection.Namespace, selection.Name})) {
+			for o := range s.objects.WithPrefix(objectKey(Key{selection.Resource, selection.Namespace, selection.Name})) {
 				if selection.selects(o.Key) && !earlier.keeps(o.Key) && !yield(o) {
 					return
 				}

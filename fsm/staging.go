@@ -113,7 +113,7 @@ func (s *staging) encode(item func(any) error) error {
 		return nil
 	}
 	if s.objects != nil {
-		for o := range walk(s.objects.state.objects, nil) {
+		for o := range s.objects.state.objects.WithPrefix(nil) {
 			if err := item(o.record()); err != nil {
 				return err
 			}

@@ -7,15 +7,13 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
 // state is one immutable version of everything.
 type state struct {
-	objects  *iradix.Tree[*Object] // by objectKey
-	indexes  *indexTree
-	sums     *iradix.Tree[int64] // by sumKey
+	objects  objectTree
+	indexes  indexTree
+	sums     sumTree
 	revision uint64
 	index    uint64 // raft index of the last applied entry
 	size     int64  // the footprints of all objects
@@ -25,7 +23,7 @@ type state struct {
 }
 
 func emptyState() *state {
-	return &state{objects: iradix.New[*Object](), indexes: newIndexTree(), sums: iradix.New[int64]()}
+	return &state{objects: newObjectTree(), indexes: newIndexTree(), sums: newSumTree()}
 }
 
 // checksum is the xor of the hashes of all objects and outcomes, so that it can be kept up to date change by change.
@@ -61,9 +59,9 @@ func objectKey(k Key) []byte { return []byte(k.Resource + "\x00" + k.Namespace +
 type txn struct {
 	schema   *Schema
 	cache    *encodingCache
-	objects  *iradix.Txn[*Object]
-	indexes  *indexTree
-	sums     *iradix.Txn[int64]
+	objects  objectTxn
+	indexes  indexTree
+	sums     sumTree
 	counted  map[sumKey]int64 // the changes that sums lacks; nil if none
 	revision uint64
 	index    uint64 // of the entry that is applied
@@ -79,8 +77,8 @@ type txn struct {
 
 func (s *state) txn(schema *Schema, cache *encodingCache, index uint64) *txn {
 	return &txn{
-		schema: schema, cache: cache, objects: s.objects.Txn(), indexes: cloneIndexes(s.indexes), revision: s.revision, index: index,
-		sums: s.sums.Txn(), size: s.size, sum: s.sum, outcomes: s.outcomes, staged: s.staged,
+		schema: schema, cache: cache, objects: s.objects.Txn(), indexes: s.indexes.Clone(), revision: s.revision, index: index,
+		sums: s.sums, size: s.size, sum: s.sum, outcomes: s.outcomes, staged: s.staged,
 	}
 }
 
@@ -96,7 +94,7 @@ func (t *txn) commit() (next *state, forgotten []Outcome) {
 	t.commitSums()
 	return &state{
 		objects: t.objects.Commit(), indexes: t.indexes, revision: t.revision, index: t.index, size: t.size,
-		sums: t.sums.Commit(), outcomes: outcomes, sum: t.sum, staged: t.staged,
+		sums: t.sums, outcomes: outcomes, sum: t.sum, staged: t.staged,
 	}, forgotten
 }
 
@@ -107,7 +105,7 @@ func (t *txn) put(old, o *Object) {
 		t.size -= old.footprint()
 		t.count(old, -1)
 	}
-	t.objects.Insert(objectKey(o.Key), o)
+	t.objects.Insert(o)
 	t.sum.toggleObject(o)
 	t.size += o.footprint()
 	t.count(o, 1)
@@ -119,7 +117,7 @@ func (t *txn) remove(old *Object) {
 	t.sum.toggleObject(old)
 	t.size -= old.footprint()
 	t.count(old, -1)
-	t.objects.Delete(objectKey(old.Key))
+	t.objects.Delete(old.Key)
 }
 
 // object decodes raw into the object that revision makes.
@@ -146,12 +144,9 @@ func (t *txn) object(k Key, raw []byte, revision uint64) (*Object, error) {
 
 // similar returns the object of k, or else the first whose name differs only after the last dash, like the pods of a workload.
 func (t *txn) similar(k Key) (*Object, bool) {
-	if o, ok := t.objects.Get(objectKey(k)); ok {
+	if o, ok := t.objects.Get(k); ok {
 		return o, true
 	}
 	k.Name = k.Name[:strings.LastIndexByte(k.Name, '-')+1]
-	it := t.objects.Root().Iterator()
-	it.SeekPrefix(objectKey(k))
-	_, o, ok := it.Next()
-	return o, ok
+	return t.objects.FirstWithPrefix(objectKey(k))
 }

@@ -14,8 +14,7 @@ func (s *Schema) Summing(amounts Amounts) *Schema {
 
 // Sum returns one sum of a namespace's objects. It reads no object.
 func (v View) Sum(namespace, sum string) int64 {
-	total, _ := v.s.sums.Get(sumKey{namespace, sum}.bytes())
-	return total
+	return v.s.sums.Get(sumKey{namespace, sum})
 }
 
 type sumKey struct{ namespace, sum string }
@@ -35,18 +34,8 @@ func (t *txn) count(o *Object, sign int64) {
 	})
 }
 
-// commitSums changes each sum once for the whole entry. A sum of zero has no key, so a deleted namespace leaves nothing behind.
+// commitSums changes each sum once for the whole entry.
 func (t *txn) commitSums() {
-	for k, change := range t.counted {
-		if change == 0 {
-			continue
-		}
-		key := k.bytes()
-		if total, _ := t.sums.Get(key); total+change == 0 {
-			t.sums.Delete(key)
-		} else {
-			t.sums.Insert(key, total+change)
-		}
-	}
+	t.sums = t.sums.Add(t.counted)
 	clear(t.counted)
 }

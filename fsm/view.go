@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"iter"
-
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-)
+import "iter"
 
 // View is the whole state at one revision. It is a value, costs nothing to keep for a while, and may be read by
 // any number of goroutines.
@@ -23,14 +19,14 @@ func (v View) Digest() string { return v.s.digest() }
 func (v View) Len() int { return v.s.objects.Len() }
 
 // Get returns one object.
-func (v View) Get(k Key) (*Object, bool) { return v.s.objects.Get(objectKey(k)) }
+func (v View) Get(k Key) (*Object, bool) { return v.s.objects.Get(k) }
 
 // List yields the resource's objects ordered by namespace and name: all of them if namespace is empty.
 func (v View) List(resource, namespace string) iter.Seq[*Object] {
 	if isFamily(resource) {
 		return v.listFamily(resource, namespace)
 	}
-	return walk(v.s.objects, listPrefix(resource, namespace))
+	return v.s.objects.WithPrefix(listPrefix(resource, namespace))
 }
 
 func listPrefix(resource, namespace string) []byte {
@@ -44,9 +40,9 @@ func listPrefix(resource, namespace string) []byte {
 // Stamp identifies the objects of a resource. If two views have equal stamps, they have the same objects.
 type Stamp struct{ node <-chan struct{} }
 
-// Stamp takes no lock and reads no object. Each change copies the nodes above it, and each node has its own channel.
+// Stamp takes no lock and reads no object.
 func (v View) Stamp(resource string) Stamp {
-	return Stamp{v.s.objects.Root().Iterator().SeekPrefixWatch(listPrefix(resource, ""))}
+	return v.s.objects.Stamp(listPrefix(resource, ""))
 }
 
 // ListFrom is List beginning at the first object whose namespace and name are not below from's. The zero Key is
@@ -58,33 +54,19 @@ func (v View) ListFrom(resource, namespace string, from Key) iter.Seq[*Object] {
 // ByIndex yields the resource's objects that have value in the named index. An empty resource asks a shared
 // index, which spans all resources.
 func (v View) ByIndex(resource, index, value string) iter.Seq[*Object] {
-	return walkIndex(v.s.indexes, indexPrefix(resource, index, value))
+	return v.s.indexes.WithPrefix(indexPrefix(resource, index, value))
 }
 
 // All yields every object.
-func (v View) All() iter.Seq[*Object] { return walk(v.s.objects, nil) }
+func (v View) All() iter.Seq[*Object] { return v.s.objects.WithPrefix(nil) }
 
-func listFrom(t *iradix.Tree[*Object], resource, namespace string, from Key) iter.Seq[*Object] {
+func listFrom(t objectTree, resource, namespace string, from Key) iter.Seq[*Object] {
 	if from.Namespace < namespace {
 		from = Key{Namespace: namespace}
 	}
 	return func(yield func(*Object) bool) {
-		it := t.Root().Iterator()
-		it.SeekLowerBound(objectKey(Key{resource, from.Namespace, from.Name}))
-		for _, o, ok := it.Next(); ok; _, o, ok = it.Next() {
+		for o := range t.From(objectKey(Key{resource, from.Namespace, from.Name})) {
 			if o.Resource != resource || (namespace != "" && o.Namespace != namespace) || !yield(o) {
-				return
-			}
-		}
-	}
-}
-
-func walk(t *iradix.Tree[*Object], prefix []byte) iter.Seq[*Object] {
-	return func(yield func(*Object) bool) {
-		it := t.Root().Iterator()
-		it.SeekPrefix(prefix)
-		for _, o, ok := it.Next(); ok; _, o, ok = it.Next() {
-			if !yield(o) {
 				return
 			}
 		}

@@ -16,6 +16,12 @@ const (
 	docLines       = 2   // of a package comment
 )
 
+// mayBeLarge lists the interfaces that may have more methods, as "directory name", each with its reason.
+var mayBeLarge = map[string]string{
+	"fsm objectTree": "it hides a generic type from the compiler, so it needs every method that fsm calls",
+	"fsm objectTxn":  "as above",
+}
+
 var shapeRules = []rule{
 	{
 		name: "every package says what it is",
@@ -167,7 +173,7 @@ func interfaceSizes(tr *tree) []string {
 				return true
 			}
 			name := cmp.Or(names[face], "an unnamed interface")
-			if count := methodCount(face, declared[f.dir], 0); count > interfaceLimit {
+			if count := methodCount(face, declared[f.dir], 0); count > interfaceLimit && mayBeLarge[f.dir+" "+name] == "" {
 				out = append(out, fmt.Sprintf("%s: %s has %d methods, the limit is %d", tr.at(face.Pos()), name, count, interfaceLimit))
 			}
 			return true
