@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// strictEnv is set by make unit, which must run every test that needs root.
+// strictEnv is set by make test and by CI, which must run every test that needs root.
 const strictEnv = "HOLT_TEST_ROOT"
 
-// RequireRoot skips a test that runs without root. Under make unit and make test, it fails the test instead.
+// RequireRoot skips a test that runs without root. Under make test and in CI, it fails the test instead.
 func RequireRoot(t testing.TB) {
 	t.Helper()
 	switch {
