@@ -182,7 +182,7 @@ func newJoins(cfg *Config, state raftlog.State, pool *gossip.Pool, keys *encrypt
 func newMembers(m *member, log *slog.Logger) http.Handler {
 	createOp := func(obj fsm.Value) (fsm.Op, error) { return bootstrap.CreateOp(m.kinds, obj) }
 	removals := membership.Removals{Store: m.store, Raft: m.raft, CreateOp: createOp}
-	group := membership.NewGroup(m.raft.Group(), m.raft.Group(), removals.Add, admin.Allowed, m.servers(), log)
+	group := membership.NewGroup(m.raft.Group(), m.raft.Group(), removals.Add, admin.Allowed, newForwarder(m.raft, m.identity), log)
 	group.Needed = m.images.CheckRemoval
 	return group.Handler(membership.Members(m.raft, removals.Reason))
 }
@@ -205,7 +205,11 @@ func catalogSource(state raftlog.State, apiServers *aggregator.Aggregator) catal
 	return func(ctx context.Context) catalog.Catalog {
 		ctx, cancel := context.WithTimeout(ctx, catalogWait)
 		defer cancel()
-		_ = state.Linearize(ctx) // without a majority, clients still need discovery for their cached reads
+		// Without a majority, clients still need discovery for their cached reads. kubectl asks up to four times before its
+		// actual request, so waiting during an outage would only delay the error of that request.
+		if state.Raft.Outage() == nil {
+			_ = state.Linearize(ctx)
+		}
 		v := state.View()
 		return catalog.Of(v, apiServers.APIs(ctx, v)...)
 	}

@@ -82,14 +82,15 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 		return nil, errors.Join(withKeyAdvice(err, cfg.Keyring), port.Close())
 	}
 	rotation := keyring.New(keyring.Config{Name: cfg.Name, Path: cfg.Keyring, Keys: keys, Store: store, Cluster: raft,
-		Disk: raft, Encode: reg.ByStore("secrets").Encode, Transport: peers.Transport(identity.ClientTLS), Log: cfg.Log})
+		Disk: raft, Encode: reg.ByStore("secrets").Encode, Transport: peers.Transport(identity.ClientTLS),
+		Forwarder: newForwarder(raft, identity), Log: cfg.Log})
 	pool, err := gossip.Start(gossip.Config{Name: gossip.MemberName(pki.RoleServer, cfg.Name), Address: cfg.Bind.String(),
 		Port: int(cfg.GossipPort), Keys: creds.gossipKeys}, cfg.Log)
 	if err != nil {
 		err = fmt.Errorf("%w; if an agent on this machine has the port, add %s to its --join and restart it", err, cfg.url())
 		return nil, errors.Join(err, raft.Close(context.Background()), port.Close())
 	}
-	backups, err := newBackups(cfg, cluster, store, raft, keys, peers.Transport(identity.ClientTLS), meters)
+	backups, err := newBackups(cfg, cluster, store, raft, keys, newForwarder(raft, identity), meters)
 	if err != nil {
 		return nil, errors.Join(err, pool.Close(), raft.Close(context.Background()), port.Close())
 	}
@@ -106,6 +107,11 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 
 // servers returns a new transport to the other servers.
 func (m *member) servers() http.RoundTripper { return peers.Transport(m.identity.ClientTLS) }
+
+// newForwarder returns a Forwarder with its own connections to the other servers.
+func newForwarder(raft *consensus.Server, identity *pki.Holder) admin.Forwarder {
+	return admin.Forwarder{Leader: raft.Leader, LeaderOverdue: raft.LeaderOverdue, Transport: peers.Transport(identity.ClientTLS)}
+}
 
 // ownAPI returns a new client of this server's API, which takes writes to a leader of any release.
 func (m *member) ownAPI(cfg *Config) *client.Client {
@@ -154,7 +160,7 @@ func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
 
 // newBackups wires the backups of a server. cluster is the cluster's ID.
 func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.Server, keys *encryption.Holder,
-	servers http.RoundTripper, meters *metrics.Set) (backup.Service, error) {
+	forwarder admin.Forwarder, meters *metrics.Set) (backup.Service, error) {
 	here := backup.Header{
 		Cluster: cluster, Server: cfg.Name, Holt: cfg.Version, Kubernetes: api.DefaultVersion.GitVersion,
 		ClusterCIDR: cfg.clusterCIDRs().String(), ServiceCIDR: cfg.serviceCIDRs().String(),
@@ -180,7 +186,7 @@ func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.S
 	}
 	return backup.Service{Store: store, Handler: &backup.Handler{
 		Saver: saver, Restorer: restorer, Schedule: schedule,
-		Forwarder: admin.Forwarder{Leader: raft.Leader, Transport: servers}, Allow: admin.Allowed, Log: cfg.Log,
+		Forwarder: forwarder, Allow: admin.Allowed, Log: cfg.Log,
 	}}, nil
 }
 
@@ -200,14 +206,11 @@ func openVirtualIP(cfg *Config, port *listener.Listener) (address *virtualip.Add
 
 // competeFor returns the service that competes for the virtual IP. It ends as soon as stopping does, so that another
 // server takes the address over while this server still answers. address may be nil.
-func competeFor(stopping context.Context, address *virtualip.Address, raft *consensus.Server, gossipPort uint16) service {
+func competeFor(address *virtualip.Address, raft *consensus.Server, gossipPort uint16) service {
 	if address == nil {
 		return func(context.Context) {}
 	}
 	return func(ctx context.Context) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		defer context.AfterFunc(stopping, cancel)()
 		address.Run(ctx, virtualip.Cluster{
 			KnowsLeader: func() bool { name, _, _ := raft.Leader(); return name != "" },
 			Members:     func() []netip.AddrPort { return peers.GossipPorts(raft.Members(), gossipPort) },

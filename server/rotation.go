@@ -6,7 +6,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/clusterkeys"
@@ -29,7 +28,7 @@ func keyControllers(issuer *tokens.Authority) []controllers.Controller {
 // newRotation wires the route of holt rotate.
 func newRotation(cfg *Config, m *member, agents *peers.Agents, issuer *tokens.Authority) *rotation.Handler {
 	h := &rotation.Handler{Store: m.store, Secrets: m.kinds.ByStore("secrets"), Linearize: m.log().Linearize, Propose: m.raft.Propose,
-		Members: m.raft.Members, Forwarder: admin.Forwarder{Leader: m.raft.Leader, Transport: m.servers()}, Agents: agents, Log: cfg.Log}
+		Members: m.raft.Members, Forwarder: newForwarder(m.raft, m.identity), Agents: agents, Log: cfg.Log}
 	if !cfg.NoControllers {
 		h.Controllers = append(keyControllers(issuer), rootca.New())
 	}

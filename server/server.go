@@ -37,8 +37,12 @@ import (
 	"github.com/holt-project/holt/server/usage"
 )
 
-// handoverTimeout bounds how long a stopping server tries to transfer leadership.
-const handoverTimeout = 2 * time.Second
+const (
+	// handoverTimeout bounds how long a stopping server tries to transfer leadership.
+	handoverTimeout = 2 * time.Second
+	// lastHandshakeWait bounds how long a stopping server waits for clients that are in the middle of a TLS handshake.
+	lastHandshakeWait = 2 * time.Second
+)
 
 // service is a loop that runs until its context ends.
 type service = func(context.Context)
@@ -149,7 +153,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		memory.ForServer().Run,
 	}
 	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics, consolePort(handler),
-		competeFor(ctx, virtualIP, m.raft, cfg.GossipPort)}
+		competeFor(virtualIP, m.raft, cfg.GossipPort)}
 	return runServices(ctx, m, web, joiner, atOnce, onceReady, cfg.Log)
 }
 
@@ -185,7 +189,7 @@ func runServices(ctx context.Context, m *member, web *listener.HTTPServer, joine
 	return ignoreServerClosed(err)
 }
 
-// stepDown transfers leadership and then closes the port. Writes that arrive in between are forwarded to the next
+// stepDown transfers leadership and then stops taking connections. Writes that arrive in between are forwarded to the next
 // leader.
 func stepDown(raft *consensus.Server, port *listener.Listener, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), handoverTimeout)
@@ -196,6 +200,7 @@ func stepDown(raft *consensus.Server, port *listener.Listener, log *slog.Logger)
 	if err := port.Refuse(); err != nil {
 		log.Warn("the port could not be closed", "error", err)
 	}
+	port.AwaitHandshakes(lastHandshakeWait)
 }
 
 // ignoreServerClosed drops the error of a deliberate shutdown.

@@ -81,7 +81,7 @@ func (r *rollout) servers(ctx context.Context) (servers []*member, err error) {
 		m := &member{role: roleServer, name: s.Name, leads: s.Name == list.Leader}
 		switch servers = append(servers, m); {
 		case !s.Alive:
-			err = errors.Join(err, fmt.Errorf("%s does not answer: start it, or remove it with holt member remove", m))
+			err = errors.Join(err, fmt.Errorf("%s does not answer: it may be down or only slow, so check holt status, and run the upgrade again once it answers", m))
 		case s.Role == "non-voter" || s.Lag > maxLag:
 			err = errors.Join(err, fmt.Errorf("%s has not caught up: see holt member list", m))
 		default:

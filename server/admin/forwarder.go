@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
 )
 
 const (
-	// leaderWait is how long a request waits for a leader. retryPause is the pause between two attempts.
-	leaderWait = 10 * time.Second
+	// retryPause is the pause between two attempts.
 	retryPause = 100 * time.Millisecond
 	// maxResponse bounds the leader's response, in bytes.
 	maxResponse = 1 << 20
@@ -33,6 +33,8 @@ type Action func(ctx context.Context, body io.Reader) (any, error)
 type Forwarder struct {
 	// Leader returns the leader's host:port, which is empty during an election, and whether this server leads.
 	Leader func() (name, address string, self bool)
+	// LeaderOverdue returns nil while a request should keep waiting for a leader, given when it began to wait.
+	LeaderOverdue func(began time.Time) error
 	// Transport reaches other servers with this server's certificate.
 	Transport http.RoundTripper
 }
@@ -45,8 +47,7 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 		WriteStatus(w, http.StatusBadRequest, "the request cannot be read: "+err.Error())
 		return
 	}
-	waiting, cancel := context.WithTimeout(r.Context(), leaderWait)
-	defer cancel()
+	began := time.Now()
 	for {
 		err := f.attempt(w, r, b, do)
 		switch {
@@ -62,9 +63,7 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 			WriteStatus(w, http.StatusServiceUnavailable, "the leader was lost during the upload, and nothing has changed: try again")
 			return
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-waiting.Done():
+		if f.LeaderOverdue(began) != nil || !sleep.For(r.Context(), retryPause) {
 			WriteStatus(w, http.StatusServiceUnavailable, fmt.Sprintf("no server leads the cluster (%v): "+
 				"start servers until a majority runs; if their disks are lost, see holt server recover --help", err))
 			return

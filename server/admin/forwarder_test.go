@@ -61,7 +61,8 @@ func TestRepeatsOnlyWhatChangedNothing(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			attempts := 0
 			f := Forwarder{
-				Leader: func() (string, string, bool) { return "s2", "192.0.2.2:6443", false },
+				Leader:        func() (string, string, bool) { return "s2", "192.0.2.2:6443", false },
+				LeaderOverdue: overdue,
 				Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 					if attempts++; attempts == 1 {
 						return c.first(r)
@@ -81,11 +82,21 @@ func TestRepeatsOnlyWhatChangedNothing(t *testing.T) {
 	}
 }
 
+// leaderWait is how long the requests of these tests wait for a leader.
+const leaderWait = 30 * time.Second
+
+func overdue(began time.Time) error {
+	if time.Since(began) >= leaderWait {
+		return consensus.ErrNoQuorum
+	}
+	return nil
+}
+
 func TestWaitsForAnElection(t *testing.T) {
-	for election, want := range map[time.Duration]int{3 * time.Second: 200, time.Minute: 503} {
+	for election, want := range map[time.Duration]int{3 * time.Second: 200, 25 * time.Second: 200, time.Minute: 503} {
 		synctest.Test(t, func(t *testing.T) {
 			began, calls := time.Now(), 0
-			f := Forwarder{Leader: func() (string, string, bool) { return "", "", time.Since(began) > election }}
+			f := Forwarder{Leader: func() (string, string, bool) { return "", "", time.Since(began) > election }, LeaderOverdue: overdue}
 			w := httptest.NewRecorder()
 			f.OnLeader(w, httptest.NewRequest("POST", "/", nil), http.NoBody, nil, func(context.Context, io.Reader) (any, error) {
 				if calls++; calls == 1 {

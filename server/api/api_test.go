@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -35,6 +36,7 @@ type log struct {
 	// leader is what Leader returns.
 	name, address string
 	self          bool
+	overdue       func(began time.Time) error
 	linearize     func(context.Context) error
 }
 
@@ -72,6 +74,15 @@ func (l *log) Leader() (string, string, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.name, l.address, l.self
+}
+
+func (l *log) LeaderOverdue(began time.Time) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.overdue == nil {
+		return nil // the request's timeout ends the wait
+	}
+	return l.overdue(began)
 }
 
 func (l *log) set(f func(*log)) {

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -29,7 +30,7 @@ func TestApplyOfEveryKind(t *testing.T) {
 			c := newCluster(t, func(cfg *api.Config) { cfg.Admission.Mutating = nil }) // a manifest may name what admission looks for
 			k := kinds.Builtin().ByStore(resource)
 			if k == nil {
-				t.Skip("no kind of this registry")
+				testkit.NotApplicable(t, "no kind of this registry")
 			}
 			data, err := os.ReadFile(path)
 			if err != nil {

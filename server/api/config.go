@@ -25,6 +25,8 @@ type Leadership interface {
 	// Leader returns the leader's name, the host:port of its API, and whether it is this server. Name and address are empty
 	// while no leader is known.
 	Leader() (name, address string, self bool)
+	// LeaderOverdue returns nil while a write should keep waiting for a leader, given when it began to wait.
+	LeaderOverdue(began time.Time) error
 }
 
 // Authenticator identifies the user of a request. An error refuses the request with 401. For a request without credentials it
@@ -99,9 +101,6 @@ type Config struct {
 const (
 	// maxRequestTimeout also bounds a request that asks for a longer timeout, as in Kubernetes.
 	maxRequestTimeout = time.Minute
-	// leaderWait is how long a write looks for a leader. With the default timeouts any election is over by then, so a
-	// longer wait usually means that the majority is lost.
-	leaderWait = 10 * time.Second
 	// maxBody is Kubernetes' limit on the body of a request, in bytes.
 	maxBody = 3 << 20
 )

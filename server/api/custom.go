@@ -22,7 +22,7 @@ import (
 func (s *Server) locateCurrent(w http.ResponseWriter, r *request) error {
 	err := s.locate(r)
 	if err != nil && strings.Contains(r.info.gvr().Group, ".") && (r.kind == nil || r.kind.Custom != nil) {
-		ctx, cancel := context.WithTimeout(r.http.Context(), min(leaderWait, s.timeout.of(r.query)))
+		ctx, cancel := context.WithTimeout(r.http.Context(), s.timeout.of(r.query))
 		defer cancel()
 		if err = s.cfg.Store.Linearize(ctx); err == nil {
 			err = s.locate(r)

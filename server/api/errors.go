@@ -16,11 +16,12 @@ import (
 	"github.com/holt-project/holt/server/storage"
 )
 
-// These interfaces classify the errors of the Raft log. An error that matches one of the first four guarantees that the write
+// These interfaces classify the errors of the Raft log. An error that matches one of the first five guarantees that the write
 // was not applied. After any other error the write may have been applied.
 type (
 	notLeader      interface{ NotLeader() bool }      // certainly not applied: this server does not lead
 	noQuorum       interface{ NoQuorum() bool }       // certainly not applied, or not readable: too few servers
+	outage         interface{ Outage() bool }         // certainly not applied: there has been no leader for a long time
 	tooLarge       interface{ TooLarge() bool }       // certainly not applied: over the log's limit
 	overloaded     interface{ Overloaded() bool }     // certainly not applied: try again later
 	unknownOutcome interface{ UnknownOutcome() bool } // proposed, and perhaps applied
@@ -34,6 +35,11 @@ func isNotLeader(err error) bool {
 func isNoQuorum(err error) bool {
 	var e noQuorum
 	return errors.As(err, &e) && e.NoQuorum()
+}
+
+func isOutage(err error) bool {
+	var e outage
+	return errors.As(err, &e) && e.Outage()
 }
 
 func isOverloaded(err error) bool {
@@ -76,6 +82,8 @@ func statusOf(err error) metav1.Status {
 		return api.Status()
 	case isUnknown(err): // client-go would repeat the write if it got a Retry-After
 		return apierrors.NewTimeoutError(err.Error()+"; read the object before trying again", 0).ErrStatus
+	case isOutage(err):
+		return outageStatus(err)
 	case isNotLeader(err):
 		return unavailable("no server leads the cluster at present")
 	case isNoQuorum(err):
@@ -121,6 +129,11 @@ func unavailable(message string) metav1.Status {
 	s := apierrors.NewServiceUnavailable(message).ErrStatus
 	s.Details = &metav1.StatusDetails{RetryAfterSeconds: retrySeconds}
 	return s
+}
+
+// outageStatus has no Retry-After. With that header, kubectl would repeat the request ten times before it printed the error.
+func outageStatus(err error) metav1.Status {
+	return apierrors.NewServiceUnavailable(err.Error()).ErrStatus
 }
 
 func statusError(code int32, reason metav1.StatusReason, format string, args ...any) error {

@@ -111,7 +111,9 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 	}
 	ctx, cancel := context.WithTimeout(r.http.Context(), f.timeout.of(r.query))
 	defer cancel()
-	for b := newBackoff(leaderWait); ; {
+	pauses := newBackoff()
+	var firstFailure time.Time
+	for {
 		done, err := f.try(ctx, w, r, forwarded)
 		switch {
 		case done:
@@ -126,7 +128,14 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 			r.attempt.repeated = true
 			err = unknownError{err}
 		}
-		if errors.Is(err, fsm.ErrForgotten) || !b.wait(ctx) {
+		if firstFailure.IsZero() {
+			firstFailure = time.Now()
+		}
+		overdue := f.leadership.LeaderOverdue(firstFailure)
+		if isOutage(overdue) && !isUnknown(err) {
+			err = overdue
+		}
+		if errors.Is(err, fsm.ErrForgotten) || overdue != nil || !pauses.wait(ctx) {
 			f.out.fail(w, r.http, err)
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -144,6 +145,27 @@ func TestWriteWithoutALeader(t *testing.T) {
 	follower.url = serve(t, newHTTP(follower.handler()))
 	follower.must("POST", configMaps+"?timeout=50ms", configMap("a", "1"), 503)
 	follower.must("GET", configMaps, "", 200)
+}
+
+type outageError struct{}
+
+func (outageError) Error() string { return "no leader for a long time" }
+func (outageError) Outage() bool  { return true }
+
+// With Retry-After, kubectl would print nothing until it had tried ten more times.
+func TestAnOutageIsReportedWithoutRetryAfter(t *testing.T) {
+	c := newCluster(t)
+	c.log.set(func(l *log) {
+		l.name, l.self = "", false
+		l.overdue = func(time.Time) error { return outageError{} }
+		l.linearize = func(context.Context) error { return outageError{} }
+	})
+	for method, body := range map[string]string{"POST": configMap("a", "1"), "GET": ""} {
+		a := c.must(method, configMaps, body, 503)
+		if retryAfter := a.header.Get("Retry-After"); retryAfter != "" || a.status(t).Message != (outageError{}).Error() {
+			t.Errorf("%s: Retry-After is %q, and the body is %s", method, retryAfter, a.body)
+		}
+	}
 }
 
 // Forwarding does not go in a circle.

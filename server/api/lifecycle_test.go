@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
@@ -84,7 +85,7 @@ func meta(t *testing.T, a answer) *metav1.PartialObjectMetadata {
 func TestLifecycleOfEveryKind(t *testing.T) {
 	eachManifest(t, func(t *testing.T, c *cluster, m manifest) {
 		if m.kind.Resource == "namespaces" {
-			t.Skip("a namespace goes only when its controller lets it")
+			testkit.NotApplicable(t, "a namespace goes only when its controller lets it")
 		}
 		name := m.object.GetName()
 		others := []string{m.another("b"), m.another("c")}
@@ -179,7 +180,7 @@ func TestStatusOfEveryKind(t *testing.T) {
 	eachManifest(t, func(t *testing.T, c *cluster, m manifest) {
 		status, has := m.kind.Subresources["status"]
 		if !has {
-			t.Skip("no status")
+			testkit.NotApplicable(t, "no status")
 		}
 		url := m.collection + "/" + m.object.GetName()
 		created := meta(t, c.must("POST", m.collection, m.named(t, m.object.GetName()), 201))

@@ -76,7 +76,7 @@ func TestProtobufOfUnusualBytes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			if _, err := k.Decode([]byte(raw)); err != nil {
-				t.Skip(err)
+				testkit.NotApplicable(t, err)
 			}
 			c.put(k, "default", "a", []byte(raw))
 			o, ok := c.store.View().Get(fsm.Key{Resource: "configmaps", Namespace: "default", Name: "a"})

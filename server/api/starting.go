@@ -36,6 +36,9 @@ func (s Start) behind(ctx context.Context, wait time.Duration) error {
 		defer cancel()
 		err = s.CaughtUp(ctx)
 	}
+	if isOutage(err) {
+		return &apierrors.StatusError{ErrStatus: outageStatus(err)}
+	}
 	if err != nil {
 		return &apierrors.StatusError{ErrStatus: unavailable(err.Error())}
 	}

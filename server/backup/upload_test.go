@@ -133,7 +133,8 @@ func (l *lostLeader) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestATransportMayReadAForwardedUploadAfterTheAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := &lostLeader{}
-		follows := admin.Forwarder{Leader: func() (string, string, bool) { return "s2", "s2", false }, Transport: leader}
+		follows := admin.Forwarder{Leader: func() (string, string, bool) { return "s2", "s2", false }, Transport: leader,
+			LeaderOverdue: func(time.Time) error { return nil }}
 		code := post(t, newCluster(t), follows, bytes.NewReader(make([]byte, 8<<20)))
 		synctest.Wait()
 		if _, err := io.Copy(io.Discard, leader.rest); code != http.StatusServiceUnavailable || err == nil {

@@ -32,6 +32,7 @@
 //	engine                 the library, its storage and its network
 //	compactor              takes snapshots by bytes, cuts the log, and shrinks its file
 //	leadership             names the leader; runs Lead
+//	outageMeter            tells an outage from an election, and so decides how long clients wait
 //	peers                  asks other servers
 //	membership             adds and removes servers; promoter and autopilot drive it
 //	reads                  Linearize, and the read index for followers

@@ -60,12 +60,20 @@ func (l *lifetime) bounded(ctx context.Context) (context.Context, context.Cancel
 	if _, ok := ctx.Deadline(); !ok {
 		ctx, cancel = context.WithTimeout(ctx, l.request)
 	}
-	ctx, end := context.WithCancelCause(ctx)
-	detach := context.AfterFunc(l.ctx, func() { end(ErrClosed) })
+	ctx, end := l.untilClosed(ctx)
 	return ctx, func() {
-		detach()
 		end(nil)
 		cancel()
+	}
+}
+
+// untilClosed ends with ctx and with Close.
+func (l *lifetime) untilClosed(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, end := context.WithCancelCause(ctx)
+	detach := context.AfterFunc(l.ctx, func() { end(ErrClosed) })
+	return ctx, func(cause error) {
+		detach()
+		end(cause)
 	}
 }
 

@@ -117,6 +117,8 @@ func hasState(s disk.Storage) (_ bool, err error) {
 // assemble makes the parts around the running raft, and returns the one that the other servers talk to.
 func (s *Server) assemble(logs raft.LogStore) *answerer {
 	s.leadership = newLeadership(s.cfg, s.life, s.engine.raft, s.self)
+	s.outages = &outageMeter{leadership: s.leadership, timers: s.cfg.timers}
+	s.life.spawn(s.outages.loop)
 	peers := newPeers(s.life, s.engine.mux, s.engine.trans, s.engine.raft, s.self)
 	s.members = &membership{changing: newTurn(), cluster: s.cfg.Cluster, life: s.life, leadership: s.leadership, peers: peers,
 		trans: s.engine.trans, raft: s.engine.raft, capabilities: CapabilitiesOf(s.store)}

@@ -56,6 +56,11 @@ func newReads(members *membership, store *fsm.Store, logs raft.LogStore) *reads 
 func (r *reads) linearize(ctx context.Context) error {
 	ctx, cancel := r.life.bounded(ctx)
 	defer cancel()
+	return r.catchUp(ctx)
+}
+
+// catchUp is linearize without a time limit of its own. ctx must end when the server closes.
+func (r *reads) catchUp(ctx context.Context) error {
 	for {
 		changed := r.leadership.changed.wait()
 		index, err := r.readIndex(ctx)

@@ -32,6 +32,7 @@ type Server struct {
 	handover   *handover
 	detector   *leaderFailureDetector
 	elections  *electionMeter
+	outages    *outageMeter
 }
 
 // Status describes a server at one moment.

@@ -24,6 +24,9 @@ func (s *Server) CaughtUp(ctx context.Context) error {
 	if s.reads.caughtUp.Load() || ctx.Err() == nil && s.reads.linearize(ctx) == nil {
 		return nil
 	}
+	if outage := s.Outage(); outage != nil {
+		return fmt.Errorf("%w: %w", ErrCatchingUp, outage)
+	}
 	return fmt.Errorf("%w: it %s", ErrCatchingUp, s.engine.startup.activity(s.reads))
 }
 

@@ -54,9 +54,8 @@ func (m *Manager) Handler() http.Handler {
 
 // onLeader responds with the result of do on the leader. The requests have no body.
 func (m *Manager) onLeader(do func(context.Context, *http.Request) (any, error)) http.HandlerFunc {
-	forwarder := admin.Forwarder{Leader: m.Cluster.Leader, Transport: m.Transport}
 	return func(w http.ResponseWriter, r *http.Request) {
-		forwarder.OnLeader(w, r, http.NoBody, changeErrors, func(ctx context.Context, _ io.Reader) (any, error) {
+		m.Forwarder.OnLeader(w, r, http.NoBody, changeErrors, func(ctx context.Context, _ io.Reader) (any, error) {
 			ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 			defer cancel()
 			return do(ctx, r)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
@@ -54,7 +55,8 @@ func newWorld(t *testing.T, transport http.RoundTripper) *world {
 	}
 	w.keys = encryption.NewHolder(ring)
 	w.manager = keyring.New(keyring.Config{Name: "s1", Path: w.path, Keys: w.keys, Store: w.store, Cluster: w, Disk: w,
-		Encode: kinds.Builtin().ByStore("secrets").Encode, Transport: transport, Log: slog.New(slog.DiscardHandler)})
+		Encode: kinds.Builtin().ByStore("secrets").Encode, Transport: transport, Log: slog.New(slog.DiscardHandler),
+		Forwarder: admin.Forwarder{Leader: w.Leader, LeaderOverdue: func(time.Time) error { return nil }, Transport: transport}})
 	return w
 }
 

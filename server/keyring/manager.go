@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/consensus"
 )
 
@@ -68,6 +69,8 @@ type Config struct {
 	Encode func(fsm.Value) ([]byte, error)
 	// Transport reaches the other servers, with this server's certificate.
 	Transport http.RoundTripper
+	// Forwarder has the leader carry out changes of the ring.
+	Forwarder admin.Forwarder
 	Log       *slog.Logger
 }
 

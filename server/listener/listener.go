@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // Protocol is what consensus asks for in the handshake.
@@ -29,6 +31,8 @@ const (
 	maxFromOne = 512
 	// acceptPause lets connections be closed when the process is out of descriptors.
 	acceptPause = 50 * time.Millisecond
+	// handshakePoll is how often AwaitHandshakes checks.
+	handshakePoll = 10 * time.Millisecond
 )
 
 // Listener is an open port.
@@ -40,7 +44,8 @@ type Listener struct {
 
 	api, consensus *queue
 	wg             sync.WaitGroup
-	refuse         func() error // closes the port, once
+	closePort      func() error     // closes the port at the server's own address, once
+	virtual        *net.TCPListener // nil without a virtual IP
 	// life ends with Close, and handshakes with it.
 	life context.Context
 	end  context.CancelFunc
@@ -62,24 +67,25 @@ func Open(address string, server *tls.Config, client func() *tls.Config, trusted
 	l := &Listener{
 		server: server, client: client, trusted: trusted, log: log,
 		api: newQueue(tcp.Addr()), consensus: newQueue(tcp.Addr()),
-		shaking: map[netip.Addr]int{}, refuse: sync.OnceValue(tcp.Close),
+		shaking: map[netip.Addr]int{}, closePort: sync.OnceValue(tcp.Close),
 	}
 	l.life, l.end = context.WithCancel(context.Background())
 	l.wg.Go(func() { l.accept(tcp) })
 	return l, nil
 }
 
-// AlsoOn accepts connections at a virtual IP too, which the machine need not have yet. Refuse leaves this port open,
-// because its clients have no other address to go to.
+// AlsoOn accepts connections at a virtual IP too, which the machine need not have yet. Call it at most once, and before Refuse.
 func (l *Listener) AlsoOn(address netip.AddrPort) error {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
 		closed := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_FREEBIND, 1) })
 		return errors.Join(closed, err)
 	}}
+	config.SetMultipathTCP(false) // sockets of Multipath TCP, which is Go's default, cannot take the filter that Refuse attaches
 	tcp, err := config.Listen(l.life, "tcp", address.String())
 	if err != nil {
 		return err
 	}
+	l.virtual = tcp.(*net.TCPListener)
 	context.AfterFunc(l.life, func() { _ = tcp.Close() })
 	l.wg.Go(func() { l.accept(tcp) })
 	return nil
@@ -98,14 +104,38 @@ func (l *Listener) BorrowAPI() net.Listener {
 // TLS is the configuration with which API's connections were accepted.
 func (l *Listener) TLS() *tls.Config { return l.server }
 
-// Refuse closes the port and keeps the open connections. A new client is refused before it sends anything, so it
-// can try another server. Refuse may be called before Close.
-func (l *Listener) Refuse() error { return l.refuse() }
+// Refuse stops taking new connections and keeps the open ones. It may be called before Close.
+//
+// At the server's own address, a new client is refused before it sends anything, so it can try another server. Clients of the
+// virtual IP have no other address to try, so their attempts are ignored instead. Their kernels try again a second later, and
+// reach the server that has taken over the address.
+func (l *Listener) Refuse() error {
+	err := l.closePort()
+	if l.virtual != nil {
+		err = errors.Join(err, ignoreNewConnections(l.virtual))
+	}
+	return err
+}
+
+// AwaitHandshakes waits until no TLS handshake is under way, or until the timeout has passed. A client sends its first request
+// right after its part of the handshake, so if the server stopped in between, the outcome of that request would be unknown.
+func (l *Listener) AwaitHandshakes(timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(l.life, timeout)
+	defer cancel()
+	for l.handshakes() > 0 && sleep.For(ctx, handshakePoll) {
+	}
+}
+
+func (l *Listener) handshakes() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total
+}
 
 // Close ends the port and both sides.
 func (l *Listener) Close() error {
 	l.end()
-	err := errors.Join(l.refuse(), l.api.Close(), l.consensus.Close())
+	err := errors.Join(l.closePort(), l.api.Close(), l.consensus.Close())
 	l.wg.Wait()
 	return err
 }

@@ -24,7 +24,7 @@ func TestUpdatesAreTrackedAsKubernetesDoes(t *testing.T) {
 	tracker, converter := managedfields.New(), applyconfigurations.NewTypeConverter(scheme.Scheme)
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		if !scheme.Scheme.Recognizes(k.GVK) {
-			t.Skip("client-go has no schema of this kind")
+			testkit.NotApplicable(t, "client-go has no schema of this kind")
 		}
 		version := fieldpath.APIVersion(k.GVK.GroupVersion().String())
 		var ignored map[fieldpath.APIVersion]*fieldpath.Set

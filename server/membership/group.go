@@ -59,10 +59,10 @@ type Group struct {
 }
 
 // NewGroup makes a Group. remember records that an administrator has removed a member. allow accepts administrators and
-// forwarding servers. servers reaches other servers with this server's certificate.
+// forwarding servers.
 func NewGroup(o Observer, c Changer, remember func(context.Context, consensus.Member) error, allow func(*http.Request) bool,
-	servers http.RoundTripper, log *slog.Logger) *Group {
-	return &Group{nil, o, c, remember, allow, admin.Forwarder{Leader: o.Leader, Transport: servers}, log}
+	forwarder admin.Forwarder, log *slog.Logger) *Group {
+	return &Group{nil, o, c, remember, allow, forwarder, log}
 }
 
 // Handler serves all of it, and join at the place where servers ask to become members.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
@@ -66,6 +67,9 @@ func (*Log) Linearize(context.Context) error { return nil }
 
 // Settle returns the only term of a fork.
 func (*Log) Settle(context.Context) (uint64, error) { return 1, nil }
+
+// LeaderOverdue never lets a write wait, because a fork has no elections.
+func (*Log) LeaderOverdue(time.Time) error { return errors.New("a fork has no elections") }
 
 // Leader reports that the fork leads itself, so no write is forwarded.
 func (*Log) Leader() (name, address string, self bool) { return "plan", "plan", true }

@@ -25,14 +25,9 @@ func (l Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	return results, wrapConsensusError(err)
 }
 
-// quorumWait is how long a read waits for a majority of the servers, however much time its request has left.
-const quorumWait = 10 * time.Second
-
-// Linearize calls consensus.Server.Linearize and wraps its error.
+// Linearize calls consensus.Server.LinearizeForClient and wraps its error.
 func (l Log) Linearize(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, quorumWait)
-	defer cancel()
-	return wrapConsensusError(l.Raft.Linearize(ctx))
+	return wrapConsensusError(l.Raft.LinearizeForClient(ctx))
 }
 
 // Settle calls consensus.Server.Settle and wraps its error.

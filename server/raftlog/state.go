@@ -16,5 +16,5 @@ type State struct {
 // View returns this server's current view, which may be stale.
 func (s State) View() fsm.View { return s.Store.View() }
 
-// Linearize waits until the store has every committed write. Unlike Log.Linearize, it has no time limit of its own.
-func (s State) Linearize(ctx context.Context) error { return s.Raft.Linearize(ctx) }
+// Linearize waits until the store has every committed write, for as long as a client's request may wait for a leader.
+func (s State) Linearize(ctx context.Context) error { return s.Raft.LinearizeForClient(ctx) }

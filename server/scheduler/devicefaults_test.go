@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/scheduler/dra"
@@ -51,7 +52,7 @@ func TestNoDeviceIsAllocatedTwice(t *testing.T) {
 		anyPod := func(t *rapid.T) string {
 			pods := ct.List[*corev1.Pod](w.Cluster)
 			if len(pods) == 0 {
-				t.Skip("no pod")
+				testkit.NotApplicable(t, "no pod")
 			}
 			return pods[rapid.IntRange(0, len(pods)-1).Draw(t, "pod")].Name
 		}

@@ -65,7 +65,10 @@ func TestEveryServerMustTellItsKeys(t *testing.T) {
 	_, oldest := newMachine(t, http.NotFound)
 	_, broken := newMachine(t, func(w http.ResponseWriter, _ *http.Request) { admin.WriteStatus(w, http.StatusConflict, "a bad file") })
 	_, silent := newMachine(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	for other, refusal := range map[string]string{without: "", oldest: "", broken: "a bad file", silent: "holt member remove"} {
+	stopped, down := newMachine(t, http.NotFound)
+	stopped.Close()
+	refusals := map[string]string{without: "", oldest: "", broken: "a bad file", silent: "may only be slow", down: "holt member remove"}
+	for other, refusal := range refusals {
 		for _, method := range []string{http.MethodPut, http.MethodPost} {
 			w, r := httptest.NewRecorder(), httptest.NewRequest(method, "/", nil)
 			r.Header.Set(upgrade.RequiredHeader, "{}")
@@ -96,9 +99,13 @@ func (s slowServer) RoundTrip(r *http.Request) (*http.Response, error) {
 // A server with 2% of a core needs 35 s to hash its binary. holt upgrade waits a minute for the answer or the refusal.
 func TestASlowServerHasTimeToTellItsKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		servers := []consensus.Member{{Name: "a", Address: "a"}, {Name: "b", Address: "b"}, {Name: "c", Address: "c"}}
 		for delay, want := range map[time.Duration]bool{35 * time.Second: true, time.Hour: false} {
 			w, began := httptest.NewRecorder(), time.Now()
-			_, ok := requireKeys(w, httptest.NewRequest(http.MethodPost, "/", nil), slowServer(delay), []consensus.Member{{Name: "a", Address: "a"}})
+			_, ok := requireKeys(w, httptest.NewRequest(http.MethodPost, "/", nil), slowServer(delay), servers)
+			if strings.Contains(w.Body.String(), "remove") {
+				t.Errorf("the error advises removing a slow server: %s", w.Body)
+			}
 			if took := time.Since(began); ok != want || took >= time.Minute {
 				t.Errorf("with a delay of %s: got %t after %s: %s", delay, ok, took, w.Body)
 			}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
+	"syscall"
 	"time"
 
 	"github.com/holt-project/holt/internal/upgrade"
@@ -24,18 +26,43 @@ const keysTimeout = 45 * time.Second
 func requireKeys(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, servers []consensus.Member) (upgrade.Required, bool) {
 	required := upgrade.Required{}
 	if r.Method == http.MethodPut || r.Method == http.MethodPost {
-		for _, s := range servers {
-			keys, err := keysOf(r.Context(), transport, s.Address)
-			if err != nil {
+		answers := askForKeys(r.Context(), transport, servers)
+		for i, s := range servers {
+			if err := answers[i].err; err != nil {
 				admin.WriteStatus(w, http.StatusBadGateway, fmt.Sprintf("server %s must say which signature it requires: %v", s.Name, err))
 				return nil, false
 			}
-			required.Add("server "+s.Name, keys)
+			required.Add("server "+s.Name, answers[i].keys)
 		}
 	}
 	header, _ := json.Marshal(required) // it has only strings
 	r.Header.Set(upgrade.RequiredHeader, string(header))
 	return required, true
+}
+
+type keysAnswer struct {
+	keys upgrade.Keys
+	err  error
+}
+
+// askForKeys asks all servers at once, so that the waits for slow servers do not add up. The answers are in the servers' order.
+func askForKeys(ctx context.Context, transport http.RoundTripper, servers []consensus.Member) []keysAnswer {
+	answers := make([]keysAnswer, len(servers))
+	var wg sync.WaitGroup
+	for i, s := range servers {
+		wg.Go(func() { answers[i].keys, answers[i].err = keysOf(ctx, transport, s.Address) })
+	}
+	wg.Wait()
+	return answers
+}
+
+// withAdvice adds the next step to the error of a request that got no answer. Silence does not prove that a server is down,
+// so only a refused connection or an unreachable host leads to advice about removal.
+func withAdvice(err error) error {
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) {
+		return fmt.Errorf("%w: start it or, if its machine is gone for good, remove it with holt member remove", err)
+	}
+	return fmt.Errorf("%w: it may only be slow, so check holt status, and run the upgrade again once the server answers", err)
 }
 
 func keysOf(ctx context.Context, transport http.RoundTripper, address string) (upgrade.Keys, error) {
@@ -47,7 +74,7 @@ func keysOf(ctx context.Context, transport http.RoundTripper, address string) (u
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return nil, fmt.Errorf("%w: start it, or remove it with holt member remove", err)
+		return nil, withAdvice(err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusNotFound { // v0.1.0

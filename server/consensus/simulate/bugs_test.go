@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) {
 // TestSimulate, which have none, are the other half of the proof.
 func TestSeededBugs(t *testing.T) {
 	if *stride > 0 {
-		t.Skip("this process has one bug already")
+		testkit.NotApplicable(t, "this process has one bug already")
 	}
 	wanted := strings.Split(*only, ",")
 	for _, b := range seededbugs.All {
