@@ -64,7 +64,7 @@ With --link it prints such a link to port 6444 of the servers, and exits. Use th
 
 func printLink(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
 	var link gate.Invitation
-	err := c.Do(ctx, client.Request{Method: http.MethodPost, Path: gate.PathLink}, &link)
+	err := c.Do(ctx, client.Request{Method: http.MethodPost, Path: gate.PathLink, Idempotent: true}, &link)
 	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) && strings.Contains(err.Error(), gate.PathLink) {
 		return fmt.Errorf("this server's release has no console; run holt upgrade first: %w", err)
 	}

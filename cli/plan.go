@@ -46,7 +46,8 @@ It fails if something would be refused, or a new pod would get no node.`,
 			defer c.Close()
 			req.Namespace, req.EnforceNamespace = cmp.Or(req.Namespace, ofContext), req.Namespace != ""
 			var report plan.Report
-			switch err = c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: req}, &report); {
+			err = c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: req, Idempotent: true}, &report)
+			switch {
 			case apierrors.IsNotFound(err):
 				return errors.New("the server is too old for holt plan: upgrade it, or use kubectl diff")
 			case err != nil:

@@ -76,7 +76,9 @@ func (a *Applier) DryRun(ctx context.Context, u *unstructured.Unstructured) erro
 
 func (a *Applier) patch(ctx context.Context, u *unstructured.Unstructured, dryRun ...string) error {
 	query := url.Values{"fieldManager": {a.manager}, "force": {"true"}, "fieldValidation": {metav1.FieldValidationStrict}, "dryRun": dryRun}
-	return a.doAt(ctx, u, client.Request{Method: http.MethodPatch, Query: query.Encode(), ContentType: string(types.ApplyYAMLPatchType), Body: u}, nil)
+	request := client.Request{Method: http.MethodPatch, Query: query.Encode(), ContentType: string(types.ApplyYAMLPatchType), Body: u,
+		Idempotent: true}
+	return a.doAt(ctx, u, request, nil)
 }
 
 func (a *Applier) adopt(ctx context.Context, u *unstructured.Unstructured) error {

@@ -87,7 +87,7 @@ func (a *Applier) List(ctx context.Context, kind schema.GroupKind, selector stri
 // Delete deletes a stored object, and never a newer object of the same name. A missing object is no error.
 func (a *Applier) Delete(ctx context.Context, live *unstructured.Unstructured, policy metav1.DeletionPropagation) error {
 	options := metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(live.GetUID())), PropagationPolicy: &policy}
-	return unlessMissing(a.doAt(ctx, live, client.Request{Method: http.MethodDelete, Body: options}, nil))
+	return unlessMissing(a.doAt(ctx, live, client.Request{Method: http.MethodDelete, Body: options, Idempotent: true}, nil))
 }
 
 func unlessMissing(err error) error {

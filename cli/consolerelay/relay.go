@@ -80,7 +80,8 @@ func (r *Relay) serveAPI(w http.ResponseWriter, req *http.Request, token string)
 type servers struct{ client *client.Client }
 
 func (s servers) RoundTrip(req *http.Request) (*http.Response, error) {
-	out := client.Request{Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.RawQuery, Header: req.Header}
+	out := client.Request{Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.RawQuery, Header: req.Header,
+		Resumable: true} // the page connects again when a stream breaks
 	if req.Body != nil {
 		var err error
 		if out.Body, err = io.ReadAll(http.MaxBytesReader(nil, req.Body, maxBody)); err != nil {

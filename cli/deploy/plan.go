@@ -144,7 +144,7 @@ func (r *run) fetchPlan(ctx context.Context) (report plan.Report, err error) {
 	for _, old := range r.replaced {
 		request.Replace = append(request.Replace, old.GetUID())
 	}
-	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: plan.Path, Body: request}, &report)
+	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: plan.Path, Body: request, Idempotent: true}, &report)
 	if apierrors.IsNotFound(err) {
 		err = errors.New("the server is too old for holt deploy: upgrade it")
 	}

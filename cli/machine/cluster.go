@@ -72,6 +72,6 @@ func (m Machine) Connect(ctx context.Context, file string) (c *client.Client, ad
 			servers = append(servers, url)
 		}
 	}
-	c, err = client.New(servers, tls, userAgent)
+	c, err = client.NewPatient(servers, tls, userAgent, client.CommandPatience)
 	return c, false, err
 }

@@ -165,7 +165,7 @@ func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 	defer cancel()
 	q := url.Values{"watch": {"1"}, "resourceVersion": {c.revision}, "allowWatchBookmarks": {"true"}}
 	c.addParameters(q)
-	body, err := c.client.Stream(ctx, Request{Method: http.MethodGet, Path: Path(c.resource, "", "", ""), Query: q.Encode()})
+	body, err := c.client.Stream(ctx, Request{Method: http.MethodGet, Path: Path(c.resource, "", "", ""), Query: q.Encode(), Resumable: true})
 	if err != nil {
 		return progress, err
 	}

@@ -5,12 +5,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -24,6 +25,8 @@ const (
 	pingAfter = time.Second
 	// replySteps divides each wait for the server. A stall of the client itself uses up only one step.
 	replySteps = 4
+	// keepAliveProbes is so high that unanswered probes do not close a connection before maxReply has passed.
+	keepAliveProbes = 60
 )
 
 // NewTransport makes a transport whose timeouts adapt to the speed of each server. The shortest timeout is least.
@@ -47,7 +50,13 @@ func newUpgradeTransport(config *tls.Config, least time.Duration) *http.Transpor
 }
 
 func newDialer(config *tls.Config, least time.Duration) *dialer {
-	return &dialer{tls: config, least: least, connect: (&net.Dialer{}).DialContext, peers: map[string]*peer{}}
+	var tcp net.Dialer
+	if least > minTimeout {
+		// If the virtual IP moves away from a frozen server, a waiting client would never learn of it, because it has nothing to
+		// send. A keep-alive probe reaches the new holder, which resets the connection long before the timeout.
+		tcp.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: keepAliveProbes}
+	}
+	return &dialer{tls: config, least: least, connect: tcp.DialContext, peers: map[string]*peer{}}
 }
 
 // dialer opens TLS connections.
@@ -173,10 +182,14 @@ func isTimeout(err error) bool {
 
 var errHandshake = errors.New("TLS handshake")
 
-// wasSilent reports whether a server's machine has accepted the connection, and then a handshake or a ping has timed out.
-func wasSilent(err error, connected bool) bool {
-	return connected && errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errHandshake) && errors.Is(err, context.DeadlineExceeded)
+// isBrokenConnection reports whether the other side has closed or reset the connection.
+func isBrokenConnection(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
+
+// rejectedByTLS reports whether the server has sent a TLS alert, for example because the client's certificate has expired. In
+// TLS 1.3 that alert arrives after the client has sent its request. It compares text for the same reason as IsUnknownAuthority.
+func rejectedByTLS(err error) bool { return strings.Contains(err.Error(), "remote error: tls:") }
 
 // IsUnknownAuthority reports whether a server has refused the client's certificate, because it does not trust its CA. It
 // compares text, because crypto/tls exports no type for the alert of a peer.

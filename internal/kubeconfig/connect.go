@@ -7,16 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/pki"
 )
-
-// patience is how long the servers may be silent before a command fails.
-const patience = 10 * time.Second
 
 // Connect returns a client of only the server that the kubeconfig's current context names.
 func Connect(ctx context.Context, paths, userAgent string) (*client.Client, error) {
@@ -39,7 +35,7 @@ func (c *Context) ConnectAll(ctx context.Context, userAgent string) (*client.Cli
 		return nil, fmt.Errorf("kubeconfig %s: %w", c.paths, err)
 	}
 	config.GetClientCertificate = l.certificate
-	api, err := client.NewPatient(c.servers, config, userAgent, patience)
+	api, err := client.NewPatient(c.servers, config, userAgent, client.CommandPatience)
 	if err == nil {
 		api.Login = l
 	}

@@ -1,0 +1,105 @@
+package client_test
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+// The only address resets the connection during the first request, as the next holder of a virtual IP does.
+func TestTheVirtualIPMovesDuringARequest(t *testing.T) {
+	for name, c := range map[string]struct {
+		request   client.Request
+		inBody    bool
+		wantCalls int32
+		wantError string
+	}{
+		"a read":              {client.Request{Method: http.MethodGet}, false, 2, "<nil>"},
+		"the body of a read":  {client.Request{Method: http.MethodGet}, true, 2, "<nil>"},
+		"an idempotent write": {client.Request{Method: http.MethodPatch, Idempotent: true}, false, 2, "<nil>"},
+		"another write":       {client.Request{Method: http.MethodPost}, false, 1, "may have made the change"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := newCluster(t)
+			var calls atomic.Int32
+			var conn atomic.Pointer[net.Conn]
+			remember := func(s *httptest.Server) {
+				s.Config.ConnState = func(c net.Conn, state http.ConnState) {
+					if state == http.StateNew {
+						conn.Store(&c)
+					}
+				}
+			}
+			server := cluster.serve(t, func(w http.ResponseWriter, _ *http.Request) {
+				if calls.Add(1) > 1 {
+					fmt.Fprint(w, "{}")
+					return
+				}
+				if c.inBody {
+					fmt.Fprint(w, "{")
+					w.(http.Flusher).Flush()
+				}
+				(*conn.Load()).Close()
+			}, remember)
+
+			c.request.Path = "/"
+			err := cluster.patientClient(t, time.Minute, server.URL).Do(t.Context(), c.request, &struct{}{})
+			if calls.Load() != c.wantCalls || !strings.Contains(fmt.Sprint(err), c.wantError) {
+				t.Errorf("got %v after %d calls, want %s after %d", err, calls.Load(), c.wantError, c.wantCalls)
+			}
+		})
+	}
+}
+
+func TestAStoppedClusterIsReportedAtOnce(t *testing.T) {
+	_, err := newCluster(t).patientClient(t, time.Hour, dead(t), dead(t)).Fetch(t.Context(), "/")
+	if !strings.Contains(fmt.Sprint(err), "refused") {
+		t.Errorf("got %v, want a refused connection", err)
+	}
+}
+
+// The second server is down, so the client has to outlast the stall.
+func TestOneOfSeveralServersStallsInAnAnswer(t *testing.T) {
+	testkit.Slow(t)
+	for name, read := range map[string]func(*testing.T, *client.Client) ([]byte, error){
+		"Fetch": func(t *testing.T, c *client.Client) ([]byte, error) { return c.Fetch(t.Context(), "/") },
+		"Stream": func(t *testing.T, c *client.Client) ([]byte, error) {
+			body, err := c.Stream(t.Context(), client.Request{Method: http.MethodGet, Path: "/"})
+			if err != nil {
+				return nil, err
+			}
+			defer body.Close()
+			return io.ReadAll(body)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := newCluster(t)
+			var listener atomic.Pointer[stalling]
+			var stalled atomic.Bool
+			server, l := cluster.serveStalling(t, func(w http.ResponseWriter, _ *http.Request) {
+				fmt.Fprint(w, "first half")
+				w.(http.Flusher).Flush()
+				if !stalled.Swap(true) {
+					listener.Load().stall(t, 4*time.Second)
+				}
+				fmt.Fprint(w, ", second half")
+			})
+			listener.Store(l)
+			got, err := read(t, cluster.patientClient(t, time.Minute, server.URL, dead(t)))
+			if err != nil || string(got) != "first half, second half" {
+				t.Errorf("got %q, %v", got, err)
+			}
+		})
+	}
+}

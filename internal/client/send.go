@@ -1,0 +1,240 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+// roundPause separates two rounds through all servers.
+const roundPause = 200 * time.Millisecond
+
+// call is a request with all that is needed to send it more than once.
+type call struct {
+	Request
+	login    http.Header
+	openBody func() (io.Reader, error)
+	// consume reads a successful answer as part of the attempt. If it is nil, the caller gets the open body.
+	consume func(io.Reader) error
+}
+
+// prospect says whether another round through the servers could succeed. A higher value is a better prospect.
+type prospect int
+
+const (
+	hopeless prospect = iota
+	// silent means that a server did not answer in time. Its timeouts are doubled for the next round.
+	silent
+	// disconnected means that a server which the client had reached has gone. The virtual IP may be moving to another server.
+	disconnected
+)
+
+// send tries all servers in rounds, until one answers or the client's patience has passed.
+func (c *Client) send(ctx context.Context, r Request, consume func(io.Reader) error) (*http.Response, error) {
+	openBody, err := encode(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	call := call{Request: r, openBody: openBody, consume: consume}
+	if c.Login != nil {
+		call.login, err = c.Login.Header(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	deadline := time.Now().Add(c.patience)
+	extended := false
+	for {
+		resp, outlook, err := c.sendToEach(ctx, call)
+		if outlook == disconnected && !extended {
+			// The request may have run normally for a long time before its connection broke, so the patience begins now.
+			deadline = time.Now().Add(c.patience)
+			extended = true
+		}
+		if outlook == hopeless || !time.Now().Before(deadline) || !sleep.For(ctx, roundPause) {
+			return resp, err
+		}
+	}
+}
+
+// sendToEach tries each server once.
+func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, prospect, error) {
+	var errs error
+	outlook := hopeless
+	servers := c.order()
+	for i, server := range servers {
+		resp, sent, err := c.sendTo(ctx, server, call)
+		if err == nil {
+			return resp, hopeless, nil
+		}
+		if refusal := c.refusedLogin(err); refusal != nil {
+			return nil, hopeless, refusal
+		}
+		var status apierrors.APIStatus
+		answered := errors.As(err, &status)
+		if answered && !unavailable(status) {
+			return nil, hopeless, err
+		}
+		outcomeUnknown := sent && !answered && !call.safeToRepeat()
+		if outcomeUnknown {
+			err = fmt.Errorf("%w; the server may have made the change, so check before you try again", err)
+		}
+		errs = errors.Join(errs, err)
+		// A server that has used up the caller's deadline without a connection is left too, because the timeout of
+		// the dial may have grown beyond that deadline.
+		if ctx.Err() == nil || !sent && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			c.failed(server, servers[(i+1)%len(servers)])
+		}
+		if ctx.Err() != nil || outcomeUnknown {
+			return nil, hopeless, errs
+		}
+		if !answered {
+			outlook = max(outlook, c.prospectAfter(err, sent))
+		}
+	}
+	return nil, outlook, errs
+}
+
+// prospectAfter judges an attempt that got no complete answer.
+func (c *Client) prospectAfter(err error, sent bool) prospect {
+	switch {
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
+		return silent
+	case rejectedByTLS(err):
+		return hopeless
+	case sent, errors.Is(err, errHandshake) && isBrokenConnection(err):
+		return disconnected
+	case c.reached.Load() && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH)):
+		return disconnected // without an earlier connection, the cluster is probably stopped, and the user should hear that at once
+	}
+	return hopeless
+}
+
+// refusedLogin adds the next step to err if a server has refused the Login. Otherwise it returns nil.
+func (c *Client) refusedLogin(err error) error {
+	if c.Login != nil && apierrors.IsUnauthorized(err) {
+		c.Login.Refused()
+		return fmt.Errorf("%w: the kubeconfig's credentials are expired, revoked or wrong; log in again", err)
+	}
+	if c.Login != nil && IsUnknownAuthority(err) {
+		return fmt.Errorf("%w: after holt rotate, use the new kubeconfig, or copy a server's admin.kubeconfig again", err)
+	}
+	return nil
+}
+
+// unavailable is the answer of a server that did nothing.
+func unavailable(s apierrors.APIStatus) bool { return s.Status().Code == http.StatusServiceUnavailable }
+
+// sendTo asks one server. sent is false if it certainly has not been reached: there was no connection to it.
+func (c *Client) sendTo(ctx context.Context, server string, call call) (resp *http.Response, sent bool, err error) {
+	var conn net.Conn
+	release := func() {}
+	defer func() { release() }()
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		// The transport looks for another connection only if the server has told that it did nothing with the request.
+		GetConn: func(string) { sent = false },
+		GotConn: func(info httptrace.GotConnInfo) {
+			sent = true
+			conn = info.Conn
+			c.reached.Store(true)
+			if !call.safeToRepeat() { // no other server may get the request now
+				release()
+				release = hold(conn, c.patience)
+			}
+		},
+	})
+	req, err := c.newRequest(ctx, server, call)
+	if err != nil {
+		return nil, false, err
+	}
+	resp, err = c.do(req)
+	if err != nil {
+		return nil, sent, err
+	}
+
+	switch {
+	case resp.StatusCode < 200 && !c.asksUpgrade(req) || resp.StatusCode > 299:
+		defer resp.Body.Close()
+		return nil, true, statusError(resp)
+	case call.consume != nil:
+		defer resp.Body.Close()
+		if err := call.consume(resp.Body); err != nil {
+			return nil, true, fmt.Errorf("%s %s: read the answer: %w", call.Method, call.Path, err)
+		}
+	case c.patience > 0 && !call.Resumable && !c.asksUpgrade(req):
+		// The caller will have used part of the body, so no other server can take over from here on.
+		resp.Body = heldBody{resp.Body, sync.OnceFunc(hold(conn, c.patience))}
+	}
+	return resp, true, nil
+}
+
+// heldBody lets its server be silent for the client's patience, until it is closed.
+type heldBody struct {
+	io.ReadCloser
+	release func()
+}
+
+func (b heldBody) Close() error {
+	b.release()
+	return b.ReadCloser.Close()
+}
+
+func (c *Client) newRequest(ctx context.Context, server string, call call) (*http.Request, error) {
+	url := server + call.Path
+	if call.Query != "" {
+		url += "?" + call.Query
+	}
+	body, err := call.openBody()
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, call.Method, url, body)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(req.Header, call.login)
+	req.Header.Set("User-Agent", c.agent)
+	req.Header.Set("Accept", "application/json")
+	if call.Body != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	if call.ContentType != "" {
+		req.Header.Set("Content-Type", call.ContentType)
+	}
+	maps.Copy(req.Header, call.Header)
+	return req, nil
+}
+
+func (c *Client) asksUpgrade(req *http.Request) bool {
+	return c.upgrades != nil && req.Header.Get("Upgrade") != ""
+}
+
+func (c *Client) do(req *http.Request) (*http.Response, error) {
+	began, code := time.Now(), 0
+	via := c.http
+	if c.asksUpgrade(req) {
+		via = c.upgrades
+	}
+	resp, err := via.Do(req)
+	if err == nil {
+		code = resp.StatusCode
+	}
+	if c.Observe != nil {
+		c.Observe(req.Method, req.URL.Host, code, time.Since(began))
+	}
+	return resp, err
+}
