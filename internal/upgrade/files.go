@@ -84,7 +84,7 @@ func writeBinary(path string, content io.Reader) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	sum, err := Sum(io.TeeReader(content, &syncingWriter{file: f}))
+	sum, err := Sum(io.TeeReader(paced(content), &syncingWriter{file: f}))
 	if err == nil {
 		err = errors.Join(f.Chmod(0o755), f.Sync())
 	}

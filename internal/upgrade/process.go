@@ -82,7 +82,7 @@ func sumFile(path string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	return Sum(f)
+	return Sum(paced(f))
 }
 
 // ChildEnv is the entry in the environment of a child that is upgraded together with this process.

@@ -1,0 +1,46 @@
+//go:build linux
+
+package upgrade
+
+import (
+	"io"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// paceInterval is how long a pacedReader works before it rests.
+const paceInterval = 100 * time.Millisecond
+
+// pacedReader leaves half of a processor to the pods while a binary is received or hashed. Holt's unit has fifty times their
+// CPU weight, so on a machine with one slow processor it would otherwise starve them until their probes fail.
+type pacedReader struct {
+	reader io.Reader
+	// cpuTime returns the processor time that this process has used so far.
+	cpuTime func() time.Duration
+
+	resumed     time.Time
+	cpuAtResume time.Duration
+}
+
+func paced(r io.Reader) io.Reader {
+	return &pacedReader{reader: r, cpuTime: processCPUTime, resumed: time.Now(), cpuAtResume: processCPUTime()}
+}
+
+// Read rests for as long as the process has computed since the last rest. So it hardly slows down an upload that mostly waits
+// for the network, or a process that gets little processor time anyway.
+func (p *pacedReader) Read(b []byte) (int, error) {
+	if elapsed := time.Since(p.resumed); elapsed >= paceInterval {
+		computed := p.cpuTime() - p.cpuAtResume
+		time.Sleep(min(computed, elapsed))
+		p.resumed = time.Now()
+		p.cpuAtResume = p.cpuTime()
+	}
+	return p.reader.Read(b)
+}
+
+func processCPUTime() time.Duration {
+	var used unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &used) // every kernel has this clock
+	return time.Duration(used.Nano())
+}
