@@ -47,7 +47,7 @@ func TestReleasedCommandsStay(t *testing.T) {
 
 // tryConfigKey has a command read a file with one key. A bad log level ends the command before it starts anything.
 func tryConfigKey(t *testing.T, command, key, kind string) error {
-	value, ok := map[string]string{"duration": "1s", "stringSlice": "[a, b]", "stringToString": "a=b", "": "192.0.2.1"}[kind]
+	value, ok := map[string]string{"duration": "1s", "size": "1Gi", "stringSlice": "[a, b]", "stringToString": "a=b", "": "192.0.2.1"}[kind]
 	if !ok {
 		value = "1"
 	}

@@ -11,8 +11,10 @@ import (
 
 	"github.com/holt-project/holt/cli/check"
 	"github.com/holt-project/holt/cli/drill"
+	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/history/changes"
 	"github.com/holt-project/holt/server/membership"
 	"github.com/holt-project/holt/server/overview"
 	"github.com/holt-project/holt/server/plan"
@@ -21,6 +23,7 @@ import (
 // printedAsJSON has the type that each command encodes for -o json.
 var printedAsJSON = map[string]reflect.Type{
 	"check":            reflect.TypeFor[check.Report](),
+	"history":          reflect.TypeFor[changes.Page](),
 	"hosts":            reflect.TypeFor[[]localcluster.Host](),
 	"member list":      reflect.TypeFor[membership.MemberList](),
 	"plan":             reflect.TypeFor[plan.Report](),
@@ -28,6 +31,7 @@ var printedAsJSON = map[string]reflect.Type{
 	"snapshot inspect": reflect.TypeFor[backup.Report](),
 	"status":           reflect.TypeFor[overview.Report](),
 	"token list":       reflect.TypeFor[[]membership.TokenInfo](),
+	"volume list":      reflect.TypeFor[[]volume.Row](),
 }
 
 // TestReleasedJSONKeysStay holds the keys of testdata/released-json.txt. Additions are free.

@@ -7,7 +7,7 @@ import (
 )
 
 // release names this source. Between two releases it is the name of the next one with the suffix -dev.
-const release = "v0.3.0-dev"
+const release = "v0.4.0-dev"
 
 // version is what the binary reports. In a checkout, the Makefile adds the commit to a name that ends with -dev.
 var version = release

@@ -13,13 +13,17 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 )
 
+const (
+	clusterPrefix = "formats-"
+	agentName     = "agent-1"
+)
+
 // agent records an agent with a running, a restarted and a finished pod.
 func (r recording) agent(ctx context.Context) (err error) {
-	const prefix, node = "formats-", "agent-1"
-	if err := harness.RemoveLeftovers(ctx, prefix); err != nil {
+	if err := harness.RemoveLeftovers(ctx, clusterPrefix); err != nil {
 		return err
 	}
-	c, err := harness.Up(ctx, r.programs, fmt.Sprint(prefix, os.Getpid()), harness.Size{Servers: 1, Agents: 1}, nil)
+	c, err := harness.Up(ctx, r.programs, fmt.Sprint(clusterPrefix, os.Getpid()), harness.Size{Servers: 1, Agents: 1}, nil)
 	if err != nil {
 		return err
 	}
@@ -39,7 +43,7 @@ func (r recording) agent(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	data := c.Local.DataDir(node)
+	data := c.Local.DataDir(agentName)
 	err = harness.Await(ctx, "the layers are synced", func(context.Context) error {
 		if marks, _ := filepath.Glob(filepath.Join(data, "images/layers/*/unsettled")); len(marks) > 0 {
 			return fmt.Errorf("there are the marks %v", marks)
@@ -50,7 +54,7 @@ func (r recording) agent(ctx context.Context) (err error) {
 		return err
 	}
 	pods, podsErr := c.Pods(ctx, "default", "")
-	images, imagesErr := listImages(ctx, filepath.Join(c.Local.RunDir(node), "images", "control.sock"))
+	images, imagesErr := listImages(ctx, filepath.Join(c.Local.RunDir(agentName), "images", "control.sock"))
 	return errors.Join(podsErr, imagesErr, r.addJSON("pods.json", pods), r.addJSON("images.json", images),
 		r.addMatches("agent", data, "pods/*/record.json", "network/addresses*.json", "images/images/*", "images/layers/*/*"))
 }

@@ -69,8 +69,8 @@ func config(t *testing.T, dataDir string) server.Config {
 	}
 }
 
-// checkServes starts a server, and wants every object that the release served. Then it wants a write to succeed.
-func checkServes(t *testing.T, c server.Config, dir string, released objects, options ...cmp.Option) {
+// serve runs a server until the test ends. The context ends if the server does.
+func serve(t *testing.T, c server.Config) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	ended := make(chan struct{})
 	go func() {
@@ -80,18 +80,25 @@ func checkServes(t *testing.T, c server.Config, dir string, released objects, op
 			t.Error(err)
 		}
 	}()
-	defer func() { cancel(); <-ended }()
+	t.Cleanup(func() { <-ended })
+	return ctx
+}
 
-	// The recorded certificates expire, so the clients check none. Nor do they wait for Config.Ready: a server at a new port
-	// connects to itself before that.
-	connect := func(certificates ...tls.Certificate) *client.Client {
-		url := "https://" + netip.AddrPortFrom(c.Bind, c.Port).String()
-		api, err := client.New([]string{url}, &tls.Config{InsecureSkipVerify: true, Certificates: certificates}, "formats")
-		testkit.Must(t, err)
-		t.Cleanup(api.Close)
-		return api
-	}
-	api, byToken := connect(adminCertificate(t, released)), connect()
+// connect returns a client that checks no certificate, because the recorded ones expire. The tests do not wait for Config.Ready
+// either: a server at a new port connects to itself before that.
+func connect(t *testing.T, c server.Config, certificates ...tls.Certificate) *client.Client {
+	url := "https://" + netip.AddrPortFrom(c.Bind, c.Port).String()
+	api, err := client.New([]string{url}, &tls.Config{InsecureSkipVerify: true, Certificates: certificates}, "formats")
+	testkit.Must(t, err)
+	t.Cleanup(api.Close)
+	return api
+}
+
+// checkServes starts a server, and wants every object that the release served. Then it wants a write to succeed.
+func checkServes(t *testing.T, c server.Config, dir string, released objects, options ...cmp.Option) {
+	ctx := serve(t, c)
+	api := connect(t, c, adminCertificate(t, released))
+	byToken := connect(t, c)
 	token, err := os.ReadFile(filepath.Join(dir, "token"))
 	testkit.Must(t, err)
 	byToken.Login = bearer(token)

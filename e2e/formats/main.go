@@ -37,6 +37,9 @@ func main() {
 		if err := r.agent(ctx); err != nil {
 			return err
 		}
+		if err := r.app(ctx); err != nil {
+			return err
+		}
 		return r.write(os.Args[2])
 	})
 }

@@ -10,4 +10,14 @@
 //	objects.json                all objects that the server served, by the path of their list and their name
 //	agent/                      an agent's records of pods, images and addresses, without the files of the layers
 //	pods.json, images.json      the agent's pods as the API served them, and its images as its socket listed them
+//
+// From v0.3.0 on, app/ has the files of a second cluster. It has run the project notes of holt deploy, which has a sized volume.
+//
+//	server/, agent/             the server's data directory; the agent's disk image, images and the log of a deleted pod
+//	project/                    the project's compose.yaml
+//	volume.tar                  the volume, from holt volume export
+//	volumes.json, objects.json  the volume's record, and the Secrets, which hold the CA
+//	changes.json, charts.json   the history of the project's changes and of the node's metrics, as the server served them
+//	images.json                 the agent's images, among them the pushed image default/note:1
+//	facts.json                  an App
 package releasedata

@@ -5,10 +5,12 @@ import (
 	"bytes"
 	"embed"
 	"encoding/json"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -16,21 +18,53 @@ import (
 //go:embed *.zip
 var archives embed.FS
 
+// Note is the text of the file note in the recorded volume and in the pushed image. The deleted pod has printed it.
+const Note = "otter"
+
+// App has the facts about the cluster in app/ that tests cannot read from its files.
+type App struct {
+	// Time is when the history was read. Tests set their clock to it, because the history expires.
+	Time                        time.Time
+	ClusterID                   string
+	NamespaceUID, DeletedPodUID string
+}
+
 // Each runs test as a subtest for each release. dir has a new copy of the release's files.
 func Each(t *testing.T, test func(t *testing.T, dir string)) {
 	t.Helper()
+	each(t, ".", test)
+}
+
+// EachApp is like Each for the releases that have the directory app. dir has a copy of that directory.
+func EachApp(t *testing.T, test func(t *testing.T, dir string)) {
+	t.Helper()
+	each(t, "app", test)
+}
+
+func each(t *testing.T, part string, test func(t *testing.T, dir string)) {
+	t.Helper()
 	entries, err := archives.ReadDir(".")
 	testkit.Must(t, err)
+	found := false
 	for _, entry := range entries {
+		data, err := archives.ReadFile(entry.Name())
+		testkit.Must(t, err)
+		archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
+		testkit.Must(t, err)
+		if _, err := fs.Stat(archive, part); err != nil {
+			continue
+		}
+		found = true
 		t.Run(strings.TrimSuffix(entry.Name(), ".zip"), func(t *testing.T) {
-			data, err := archives.ReadFile(entry.Name())
-			testkit.Must(t, err)
-			files, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
+			files, err := fs.Sub(archive, part)
 			testkit.Must(t, err)
 			dir := t.TempDir()
 			testkit.Must(t, os.CopyFS(dir, files))
 			test(t, dir)
 		})
+	}
+	if !found {
+		t.Fatalf("no release has the directory %s", part)
 	}
 }
 

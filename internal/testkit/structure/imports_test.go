@@ -174,7 +174,8 @@ var importRules = []rule{
 			"internal/ is shared and must not know its users. Import the part that is meant, or move what is shared to internal/.",
 		check: forbid(
 			direction{from: []string{"."}, except: []string{"cli", "e2e"}, to: []string{"./server", "./agent"}, exact: true},
-			direction{from: []string{"./server", "./agent", "./fsm", "./internal", "./e2e"}, to: []string{"./cli"}},
+			// e2e/formats cannot run holt deploy as a program, because the certificates in its recorded data expire.
+			direction{from: []string{"./server", "./agent", "./fsm", "./internal", "./e2e"}, except: []string{"e2e/formats"}, to: []string{"./cli"}},
 			direction{from: []string{"./internal"}, to: []string{"./server", "./agent", "./fsm"}},
 		),
 		sample: map[string]string{
