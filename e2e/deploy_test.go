@@ -46,10 +46,8 @@ exec postgres -c 'listen_addresses=*'`
 // TestDeployGuestbook builds the example with Podman or Buildah, and puts it online.
 // Images of Debian's files stand in for the public images.
 func TestDeployGuestbook(t *testing.T) {
+	testkit.Gate(t, "e2e-deploy")
 	engine := os.Getenv("HOLT_GUESTBOOK_ENGINE")
-	if engine == "" {
-		t.Skip("make e2e-deploy runs it")
-	}
 	sideBySide(t, long)
 	c, browser := guestbookCluster(t)
 	g := newGuestbook(t, c)

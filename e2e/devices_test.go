@@ -109,10 +109,8 @@ user main default mine gadgets.example.com pool one share gadgets.example.com/cl
 // TestSampleDevicePlugin plays the scenarios of Kubernetes' node tests with its sample plug-in. Those tests themselves need a
 // kubelet under systemd. make e2e-devices builds the plug-in and runs this test.
 func TestSampleDevicePlugin(t *testing.T) {
+	testkit.Gate(t, "e2e-devices")
 	sample := os.Getenv("HOLT_SAMPLE_DEVICE_PLUGIN")
-	if sample == "" {
-		t.Skip("make e2e-devices runs it")
-	}
 	sideBySide(t, long)
 	t.Cleanup(func() { _, _ = os.Remove("/tmp/Dev-1"), os.Remove("/tmp/Dev-2") }) // the sources of the plug-in's mounts
 	n := sampleNode{newDeviceNode(t, ociarchive.Layer{"/sample": {Source: sample, Mode: 0o755}, "/busybox": {Source: "/bin/busybox", Mode: 0o755}})}

@@ -140,7 +140,7 @@ func slowDisk(t *testing.T, room *diskRoom) {
 	testkit.Must(t, err)
 	err = disk.Throttle(within(t, bound), slowWrites)
 	if errors.Is(err, harness.ErrNoThrottle) {
-		t.Skip(err)
+		testkit.NotApplicable(t, err)
 	}
 	testkit.Must(t, err)
 	slow := awaitAcked(t, writer, writes)

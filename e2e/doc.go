@@ -1,6 +1,7 @@
 // Package e2e has tests only: they start real clusters of several hosts on this machine and drive them with the real
 // kubectl, as a user would, while hosts lose their power, processes are killed and images or tokens are wrong.
 //
+//	testdata/smoke.txtar      the smoke test of make test
 //	testdata/shared/*.txtar   scripts that need a cluster and leave it whole; all share one, each in its own namespace
 //	testdata/own/*.txtar      scripts that take hosts away; each has a cluster of its own
 //	testdata/released/*.txt   the routes, resources and metrics that must stay
@@ -35,8 +36,9 @@
 //	ALL                       a list of kinds for kubectl get
 //
 // Each test begins with alone or with sideBySide, which skip it under -short and without root. The tests that call alone
-// run first, one after the other. The others have clusters of their own and run side by side, the longest first: two for
-// each core, or as many as -parallel says. They must not use t.Setenv, and must not keep a processor busy for long.
+// run first, one after the other. The others have clusters of their own and run side by side, the longest first: one for
+// each core and more while the machine is idle, or as many as -parallel says.
+// They must not use t.Setenv, and must not keep a processor busy for long.
 //
 // Other local clusters may run meanwhile. Clusters are named e2e-PID-N. A run first removes the clusters of killed runs.
 package e2e

@@ -43,10 +43,8 @@ spec:
 
 // TestManyAgents runs real agents: all get Ready, their pods talk, no node is falsely lost, and a killed host is noticed.
 func TestManyAgents(t *testing.T) {
+	testkit.Gate(t, "e2e-agents")
 	alone(t)
-	if os.Getenv(agentsEnv) == "" {
-		t.Skip("set " + agentsEnv + "=100 to run it")
-	}
 	agents, err := strconv.Atoi(os.Getenv(agentsEnv))
 	if err != nil || agents < 2 {
 		t.Fatalf("%s must be a number from 2 on", agentsEnv)

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 )
 
-// powerCutsEnv says how often TestPowerCut cuts the power; make test does it a few times.
+// powerCutsEnv says how often TestPowerCut cuts the power; make e2e does it a few times.
 const (
 	powerCutsEnv = "HOLT_POWER_CUTS"
 	fewPowerCuts = 4

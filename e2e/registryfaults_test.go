@@ -123,6 +123,7 @@ func pushToFullDisks(t *testing.T, room *diskRoom) {
 
 // TestPushBesideARelease needs its own cluster, because holt upgrade does not stop between two servers.
 func TestPushBesideARelease(t *testing.T) {
+	testkit.Gate(t, "e2e-releases")
 	sideBySide(t, short)
 	u := startReleased(t, "v0.2.0", harness.Size{Servers: 3})
 	testkit.Must(t, u.cluster.NewNamespace(within(t, bound), upgradeNamespace))

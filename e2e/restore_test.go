@@ -34,6 +34,7 @@ func TestLargeBackup(t *testing.T) {
 }
 
 func TestBackupOfTheRelease(t *testing.T) {
+	testkit.Gate(t, "e2e-releases")
 	sideBySide(t, short)
 	restoreBothWays(t, releasedBinary(t, "v0.1.0"), 1, 0)
 }

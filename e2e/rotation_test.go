@@ -97,6 +97,7 @@ func TestRotation(t *testing.T) {
 	r.execInAll(pods)
 
 	t.Run("no server goes back", func(t *testing.T) {
+		testkit.Gate(t, "e2e-releases")
 		(&upgrade{t: t, cluster: c}).command(1, "it does not know key-rotation", "--to", releasedBinary(t, "v0.2.0"))
 	})
 }

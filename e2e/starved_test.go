@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// starvedEnv says how long TestStarvedServers lasts, such as 10m. The test is skipped without it.
+	// starvedEnv says how long TestStarvedServers lasts instead of 20 s, such as 10m.
 	starvedEnv = "HOLT_STARVED_FOR"
 	// starvedPercentEnv names another share of a core than 5.
 	starvedPercentEnv = "HOLT_STARVED_PERCENT"
@@ -31,10 +31,7 @@ const (
 // TestStarvedServers gives each server 5% of a core. Each second it sends one write, and asks all servers who leads.
 func TestStarvedServers(t *testing.T) {
 	alone(t)
-	if os.Getenv(starvedEnv) == "" {
-		t.Skip("set " + starvedEnv + "=10m to run it")
-	}
-	length, err := time.ParseDuration(os.Getenv(starvedEnv))
+	length, err := time.ParseDuration(cmp.Or(os.Getenv(starvedEnv), "20s"))
 	testkit.Must(t, err)
 	percent, err := strconv.Atoi(cmp.Or(os.Getenv(starvedPercentEnv), "5"))
 	testkit.Must(t, err)

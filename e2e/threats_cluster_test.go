@@ -43,14 +43,11 @@ type threatCluster struct {
 func newThreatCluster(t *testing.T) *threatCluster {
 	c := &threatCluster{authentication: filepath.Join(t.TempDir(), "authentication.yaml")}
 	testkit.Must(t, os.WriteFile(c.authentication, []byte(noIssuers), 0o600))
-	// The checks repeat no request, so a stall must not depose the leader.
 	c.Cluster = ownCluster(t, harness.Size{Servers: 2, Agents: 1, Combined: true,
-		ServerFlags: map[string]string{"tls-san": apiName + "," + apiAddress, "authentication-config": c.authentication,
-			"heartbeat-timeout": "5s", "election-timeout": "5s"},
-		AgentFlags: map[string]string{"allowed-external-ips": allowedExternalIP + "/32"}})
+		ServerFlags: map[string]string{"tls-san": apiName + "," + apiAddress, "authentication-config": c.authentication},
+		AgentFlags:  map[string]string{"allowed-external-ips": allowedExternalIP + "/32"}})
 	c.server, c.agent = c.Servers()[0], c.Agents()[0]
 	c.api, c.agentPort = harness.URL(c.server), "https://"+net.JoinHostPort(c.agent.Address, "10250")
-	testkit.Must(t, c.WriteKubeconfig(c.Local.Kubeconfig(), c.api, "")) // a stall moves the virtual IP, which breaks its connections
 	gateway, err := c.Gateway()
 	testkit.Must(t, err)
 	c.outside = gateway.String()
@@ -83,7 +80,7 @@ func (c *threatCluster) admin(t *testing.T) party { return c.withIdentity(t, "ad
 // user has the roles that testdata/threats.yaml binds to the name.
 func (c *threatCluster) user(t *testing.T, name string) party {
 	file := filepath.Join(t.TempDir(), "kubeconfig")
-	holt(t, "kubeconfig", "--kubeconfig", c.Local.Kubeconfig(), "--server", c.api, "--user", name, "--file", file)
+	holt(t, "kubeconfig", "--kubeconfig", c.Local.Kubeconfig(), "--user", name, "--file", file)
 	id, err := harness.ReadIdentity(file)
 	testkit.Must(t, err)
 	p := c.withIdentity(t, name, id)

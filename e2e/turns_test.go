@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"flag"
+	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
@@ -9,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // length is roughly how long a test takes. Longer tests start first, so that the run does not end with one long test.
@@ -37,29 +40,44 @@ func sideBySide(t *testing.T, l length) {
 	<-turn
 	began := time.Now()
 	t.Cleanup(func() {
-		t.Logf("ran for %s", time.Since(began).Round(time.Second)) // the time that go test prints includes the wait
+		// The time that go test prints includes the wait for the turn.
+		t.Attr(testkit.SecondsAttribute, fmt.Sprintf("%.1f", time.Since(began).Seconds()))
 		turns.admit(1)
 	})
 }
 
+const (
+	// loadInterval is how long the queue watches the processors before it starts an extra test.
+	loadInterval = 2 * time.Second
+	// maxExtraLoad is the share of all processors that may be in use when an extra test starts.
+	maxExtraLoad = 0.5
+)
+
 var turns queue
 
 // queue replaces the limit of go test -parallel, which starts the waiting tests in no fixed order.
+//
+// It runs one test for each core. Many tests mostly wait, so it starts extra ones while half of the machine is idle, up to two
+// for each core. More would starve the clusters, and their timeouts would then decide the results.
 type queue struct {
+	usual, most int // how many tests run at once
+
 	mu      sync.Mutex // guards what follows
-	free    int
+	running int
 	waiting [long + 1][]chan struct{}
 }
 
-// open takes the number of turns from -parallel, and lifts that flag's own limit. Tests mostly wait, so the default is two
-// for each core, up to 8.
+// open lifts the limit of -parallel. If that flag is given, exactly so many tests run at once.
 func (q *queue) open() error {
-	q.free = min(2*runtime.GOMAXPROCS(0), 8)
+	q.usual = min(runtime.GOMAXPROCS(0), 8)
+	q.most = min(2*q.usual, 8)
 	flag.Visit(func(f *flag.Flag) {
 		if f.Name == "test.parallel" {
-			q.free = f.Value.(flag.Getter).Get().(int)
+			q.usual = f.Value.(flag.Getter).Get().(int)
+			q.most = q.usual
 		}
 	})
+	go q.useIdleTime()
 	return flag.Set("test.parallel", strconv.Itoa(1<<20))
 }
 
@@ -72,15 +90,46 @@ func (q *queue) join(l length) <-chan struct{} {
 	return turn
 }
 
-// admit takes back the turns of ended tests, and gives all free turns to the longest tests.
+// admit takes back the turns of ended tests, and starts tests until the usual number is running.
 func (q *queue) admit(ended int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.free += ended
-	for l := range slices.Backward(q.waiting[:]) {
-		for ; q.free > 0 && len(q.waiting[l]) > 0; q.free-- {
-			close(q.waiting[l][0])
-			q.waiting[l] = q.waiting[l][1:]
+	q.running -= ended
+	for q.running < q.usual && q.startLongest() {
+	}
+}
+
+// useIdleTime runs until the process exits.
+func (q *queue) useIdleTime() {
+	for {
+		before, beforeErr := figures.BusyTime()
+		time.Sleep(loadInterval)
+		after, afterErr := figures.BusyTime()
+		load := (after - before).Seconds() / loadInterval.Seconds() / float64(runtime.NumCPU())
+		if beforeErr == nil && afterErr == nil && load < maxExtraLoad {
+			q.startExtra()
 		}
 	}
+}
+
+// startExtra does nothing while fewer tests than usual are running, because a test that runs alone may then have the machine.
+func (q *queue) startExtra() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.running >= q.usual && q.running < q.most {
+		q.startLongest()
+	}
+}
+
+// startLongest reports false if no test is waiting. The caller holds mu.
+func (q *queue) startLongest() bool {
+	for l := range slices.Backward(q.waiting[:]) {
+		if len(q.waiting[l]) > 0 {
+			close(q.waiting[l][0])
+			q.waiting[l] = q.waiting[l][1:]
+			q.running++
+			return true
+		}
+	}
+	return false
 }

@@ -29,6 +29,7 @@ const (
 
 // TestUpgrade replaces release v0.1.0 by this build, server by server and agent by agent, while clients write.
 func TestUpgrade(t *testing.T) {
+	testkit.Gate(t, "e2e-releases")
 	sideBySide(t, long)
 	u := startReleased(t, "v0.1.0", usual)
 	c := u.cluster
@@ -97,33 +98,30 @@ type upgrade struct {
 func startReleased(t *testing.T, release string, size harness.Size) *upgrade {
 	u := &upgrade{t: t, link: filepath.Join(t.TempDir(), "holt")}
 	u.install(releasedBinary(t, release))
-	u.cluster = releasedCluster(t, u.link, size)
+	u.cluster = releasedCluster(t, release, u.link, size)
 	awaitMembers(t, u.cluster, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 	return u
 }
 
-// releasedCluster starts a cluster of a release's binary. The election timeouts of v0.1.0 and v0.2.0 do not grow. With their
-// defaults, the load of other tests can leave the servers without a leader for longer than a write waits.
-func releasedCluster(t *testing.T, binary string, size harness.Size) *harness.Cluster {
+// releasedCluster starts a cluster of a release's binary.
+func releasedCluster(t *testing.T, release, binary string, size harness.Size) *harness.Cluster {
 	t.Helper()
 	p := programs
 	p.Holt = binary
-	size.ServerFlags = map[string]string{"heartbeat-timeout": "2s", "election-timeout": "2s"}
+	// The election timeouts of these releases do not grow under load, so the manual advises raising them before an upgrade.
+	if release == "v0.1.0" || release == "v0.2.0" {
+		size.ServerFlags = map[string]string{"heartbeat-timeout": "2s", "election-timeout": "2s"}
+	}
 	return ownClusterOf(t, p, size)
 }
 
-// releasedBinary returns the absolute path of a release's binary. If that is missing, it skips the test. With
-// $HOLT_TEST_RELEASES, which .ci/run sets, it fails the test instead.
+// releasedBinary returns the absolute path of a release's binary.
 func releasedBinary(t *testing.T, release string) string {
 	t.Helper()
 	file, err := filepath.Abs("../bin/holt-" + release)
 	testkit.Must(t, err)
 	if _, err := os.Stat(file); err != nil {
-		end := t.Skipf
-		if os.Getenv("HOLT_TEST_RELEASES") != "" {
-			end = t.Fatalf
-		}
-		end("this test needs release %s, which make released builds in a full clone: %v", release, err)
+		t.Fatalf("this test needs release %[1]s; build it with make bin/holt-%[1]s: %[2]v", release, err)
 	}
 	return file
 }

@@ -24,11 +24,22 @@ import (
 	"github.com/holt-project/holt/internal/upgrade/upgradetest"
 )
 
-// TestUpgradeCommand takes three machines with server and agent, and a plain node, from release v0.2.0 to this build.
-// Then one server gets a key, and the machines go to a broken binary and to a good one. No container restarts.
+// TestUpgradeCommand starts from the newest release, with the default timeouts.
 func TestUpgradeCommand(t *testing.T) {
 	sideBySide(t, long)
-	released := releasedBinary(t, "v0.2.0")
+	upgradeFrom(t, "v0.3.0")
+}
+
+func TestUpgradeCommandFromV020(t *testing.T) {
+	testkit.Gate(t, "e2e-releases")
+	sideBySide(t, long)
+	upgradeFrom(t, "v0.2.0")
+}
+
+// upgradeFrom takes three machines with server and agent, and a plain node, from a release to this build.
+// Then one server gets a key, and the machines go to a broken binary and to a good one. No container restarts.
+func upgradeFrom(t *testing.T, release string) {
+	released := releasedBinary(t, release)
 	shared, err := os.ReadFile(released)
 	testkit.Must(t, err)
 	old, err := os.ReadFile(programs.Holt)
@@ -41,7 +52,7 @@ func TestUpgradeCommand(t *testing.T) {
 	signer.WriteSigned(t, goodFile, good)
 	signer.WriteSigned(t, brokenFile, broken)
 
-	c := releasedCluster(t, released, harness.Size{Servers: 3, Agents: 1, Combined: true})
+	c := releasedCluster(t, release, released, harness.Size{Servers: 3, Agents: 1, Combined: true})
 	u := &upgrade{t: t, cluster: c}
 	testkit.Must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade-command.yaml")
@@ -51,13 +62,16 @@ func TestUpgradeCommand(t *testing.T) {
 	u.underLoad(programs.Holt, old)
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
 	u.checkRights()
-	console := openPage(t, c, "operate/console-access.md")
-	console.typeLine("holt console --link 2>&1 | grep 'port is closed'")
-	console.typeSection("Open or close port 6444", "created", "deleted")
-
-	// The release's command knows no signatures. The release's binary accepts the settings of a machine with a key.
 	signer.WriteKey(t, c.Local.UpgradeKeyFile("server-2"))
-	u.commandOf(released, 1, "server server-1: the binary is refused: server server-2 requires", "--to", goodFile)
+	if release == "v0.2.0" { // it has no console, and its command sends no signatures
+		console := openPage(t, c, "operate/console-access.md")
+		console.typeLine("holt console --link 2>&1 | grep 'port is closed'")
+		console.typeSection("Open or close port 6444", "created", "deleted")
+		u.commandOf(released, 1, "server server-1: the binary is refused: server server-2 requires", "--to", goodFile)
+	}
+	u.command(1, "server-2 requires", "--to", released) // it has no signature yet
+
+	// The release's binary accepts the settings of a machine with a key.
 	signedRelease := filepath.Join(t.TempDir(), "holt")
 	signer.WriteSigned(t, signedRelease, shared)
 	u.command(0, "all checks passed: 4 to upgrade", "--to", signedRelease, "--dry-run")
@@ -66,8 +80,9 @@ func TestUpgradeCommand(t *testing.T) {
 	u.command(1, "because the new binary was not ready within 7s", "--to", brokenFile, "--timeout", "7s")
 	u.awaitBinary(old)
 
+	stopWritingLikeKubectl := startWritingLikeKubectl(t, c, upgradeNamespace, 200*time.Millisecond)
 	u.underLoad(goodFile, good)
-	checkWritten(t, c, upgradeNamespace, stopWriting())
+	checkWritten(t, c, upgradeNamespace, slices.Concat(stopWriting(), stopWritingLikeKubectl()))
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
 
 	testkit.Must(t, c.Local.Kill(within(t, bound), "agent-1"))

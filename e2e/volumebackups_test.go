@@ -59,10 +59,8 @@ spec:
 
 // TestVolumeBackupsPage makes two backups of a volume in use, deletes the volume, and restores it.
 func TestVolumeBackupsPage(t *testing.T) {
+	testkit.Gate(t, "e2e-volume-backups")
 	minio := os.Getenv("HOLT_MINIO")
-	if minio == "" {
-		t.Skip("make e2e-volume-backups runs it")
-	}
 	sideBySide(t, long)
 	c := ownClusterOf(t, withRestic(t, minio), harness.Size{Servers: 1, Agents: 2})
 	page := openPage(t, c, "operate/volume-backups.md")

@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/devices"
 	"github.com/holt-project/holt/agent/plugins"
 	"github.com/holt-project/holt/internal/grpc/grpctest"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -52,9 +53,7 @@ func agentToKill(dir string) int {
 
 // The next agent either runs the pod, or finds that the pod is gone. Afterwards nothing is prepared, and the device is free.
 func TestAnAgentThatIsKilled(t *testing.T) {
-	if !failpoint.Built {
-		t.Skip("built without the tag failpoints")
-	}
+	testkit.RequireFailpoints(t)
 	for _, point := range []failpoint.Point{failpoint.DevicesAllocated, failpoint.ClaimsNoted, failpoint.ClaimsPrepared, failpoint.ClaimsUnprepared} {
 		for _, gone := range []bool{false, true} {
 			t.Run(fmt.Sprint(point, " gone=", gone), func(t *testing.T) {

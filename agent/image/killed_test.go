@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -72,9 +73,7 @@ func onlyWhole(t *testing.T, root string, s *image.Store) {
 }
 
 func TestAProcessThatIsKilledWhileItPulls(t *testing.T) {
-	if !failpoint.Built {
-		t.Skip("built without the tag failpoints")
-	}
+	testkit.RequireFailpoints(t)
 	r := startRegistry(t)
 	r.pushed(t, "x:1", tarOf(t, file("a", "a")), tarOf(t, file("b", "b")), tarOf(t, file("c", "c")))
 	for _, point := range failpoint.Pulling {
@@ -95,9 +94,7 @@ func TestAProcessThatIsKilledWhileItPulls(t *testing.T) {
 }
 
 func TestAProcessThatIsKilledWhileItRemoves(t *testing.T) {
-	if !failpoint.Built {
-		t.Skip("built without the tag failpoints")
-	}
+	testkit.RequireFailpoints(t)
 	r := startRegistry(t)
 	base := tarOf(t, file("base", "base"))
 	r.pushed(t, "idle:1", base, tarOf(t, file("idle", "x")))

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // inNamespace runs a command as root of a user namespace whose users are those from first on. The folder is its
@@ -38,7 +39,7 @@ func TestAnImageForOtherUsers(t *testing.T) {
 		err = holder.Start()
 	}
 	if err != nil {
-		t.Skip("no user namespaces here:", err)
+		testkit.NotApplicable(t, "no user namespaces here:", err)
 	}
 	dir := filepath.Join(t.TempDir(), "c")
 	rootfs, err := s.Mount(t.Context(), img, dir, image.ForUsers(fmt.Sprintf("/proc/%d/ns/user", holder.Process.Pid), first))

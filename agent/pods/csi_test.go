@@ -281,9 +281,7 @@ func TestAPodFailsAtTheLimitOfAttachments(t *testing.T) {
 
 // The clean-up of newCSINode checks that no mount is left and that the data stays.
 func TestAnAgentThatIsKilledAtAStepOfCSI(t *testing.T) {
-	if !failpoint.Built {
-		t.Skip("built without the tag failpoints")
-	}
+	testkit.RequireFailpoints(t)
 	ending := []failpoint.Point{failpoint.DiskReleased, failpoint.Released, failpoint.Unpublished, failpoint.Unstaged}
 	for _, point := range append(ending, failpoint.StageNoted, failpoint.Staged, failpoint.PublishNoted, failpoint.Published) {
 		for _, fate := range []string{"runs", "is gone"} {

@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/cgroup"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestTheNodeEndsAPod(t *testing.T) {
@@ -118,7 +119,7 @@ func TestALostProcessThatHangsHoldsUpNobody(t *testing.T) {
 	n.stop()
 	class := filepath.Join("/sys/fs/cgroup/freezer", n.cfg.CgroupRoot, "besteffort")
 	if _, err := os.Stat("/sys/fs/cgroup/freezer/cgroup.procs"); err != nil {
-		t.Skip("a frozen process dies here: ", err)
+		testkit.NotApplicable(t, "a frozen process dies here:", err)
 	}
 	sleeper := exec.Command("sleep", "1000")
 	lost, err := cgroup.Open(n.cfg.CgroupRoot + "/besteffort/podlost")

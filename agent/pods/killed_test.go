@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/plugins"
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -102,9 +103,7 @@ func (n *node) killAgentAt(point failpoint.Point, pod *corev1.Pod) {
 
 // The clean-up of each node checks that no process, mount, cgroup or file of a pod is left.
 func TestAnAgentThatIsKilledWhileAPodStarts(t *testing.T) {
-	if !failpoint.Built {
-		t.Skip("built without the tag failpoints")
-	}
+	testkit.RequireFailpoints(t)
 	for _, point := range failpoint.Starting {
 		t.Run(string(point), func(t *testing.T) {
 			n := newNode(t)
@@ -121,9 +120,7 @@ func TestAnAgentThatIsKilledWhileAPodStarts(t *testing.T) {
 }
 
 func TestAnAgentThatIsKilledWhileAPodEnds(t *testing.T) {
-	if !failpoint.Built {
-		t.Skip("built without the tag failpoints")
-	}
+	testkit.RequireFailpoints(t)
 	for _, point := range failpoint.Ending {
 		t.Run(string(point), func(t *testing.T) {
 			n := newNode(t)

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // A handler that is a program runs a pod to its end, with all that pods have.
@@ -14,7 +15,7 @@ func TestARuntimeThatIsAProgram(t *testing.T) {
 	t.Parallel()
 	program, err := exec.LookPath("runc")
 	if err != nil {
-		t.Skip(err)
+		testkit.NotApplicable(t, err)
 	}
 	n := newNode(t, func(c *pods.Config) { c.Runtimes = map[string]string{"other": program} })
 	class := "other"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestGroupsOfAContainer(t *testing.T) {
@@ -107,7 +108,7 @@ func TestAReadOnlyRootFileSystem(t *testing.T) {
 func TestAppArmorThatTheKernelDoesNotHave(t *testing.T) {
 	t.Parallel()
 	if oci.NodeAppArmor().Enabled {
-		t.Skip("this kernel has AppArmor")
+		testkit.NotApplicable(t, "this kernel has AppArmor")
 	}
 	n := newNode(t)
 	pod := newPod("confined", container("main", "exit", "0"))

@@ -13,6 +13,7 @@ import (
 	"github.com/godbus/dbus/v5"
 
 	"github.com/holt-project/holt/agent/shutdown"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 const logindPath, logindName = "/org/freedesktop/login1", "org.freedesktop.login1"
@@ -38,7 +39,7 @@ func (l logind) Inhibit(what, _, _, mode string) (dbus.UnixFD, *dbus.Error) {
 func bus(t *testing.T) (*dbus.Conn, *os.Process) {
 	program, err := exec.LookPath("dbus-daemon")
 	if err != nil {
-		t.Skip("needs dbus-daemon (Debian: apt-get install dbus-daemon)")
+		testkit.NotApplicable(t, "needs dbus-daemon (Debian: apt-get install dbus-daemon)")
 	}
 	dir := t.TempDir()
 	address := "unix:path=" + filepath.Join(dir, "bus")

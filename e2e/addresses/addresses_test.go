@@ -15,9 +15,7 @@ import (
 )
 
 func TestOneHolderAndLittleARP(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for elections in real time: run make e2e")
-	}
+	testkit.Slow(t)
 	testkit.RequireRoot(t)
 	for name, c := range map[string]struct{ prefix, trunk string }{
 		"IPv4 with suppression":                  {"192.0.2.0/24", "neigh_suppress on"},

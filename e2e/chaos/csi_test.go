@@ -42,9 +42,7 @@ type database struct {
 
 // TestPostgreSQLOnACSIVolume writes rows while the database's machine fails, and then looks for each acknowledged row.
 func TestPostgreSQLOnACSIVolume(t *testing.T) {
-	if os.Getenv("HOLT_CHAOS_CSI") == "" {
-		t.Skip("make chaos-csi runs it")
-	}
+	testkit.Gate(t, "chaos-csi")
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	d := newDatabase(ctx, t)

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func must(t testing.TB, errs ...error) {
@@ -25,19 +27,13 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-func needRoot(t testing.TB) {
-	if os.Geteuid() != 0 {
-		t.Skip("owners need root")
-	}
-}
-
 // acl lets user 1234 read.
 const acl = "\x02\x00\x00\x00" + "\x01\x00\x07\x00\xff\xff\xff\xff" + "\x02\x00\x04\x00\xd2\x04\x00\x00" +
 	"\x04\x00\x05\x00\xff\xff\xff\xff" + "\x10\x00\x05\x00\xff\xff\xff\xff" + "\x20\x00\x00\x00\xff\xff\xff\xff"
 
 // sample returns a folder with each thing that a volume can have.
 func sample(t *testing.T) string {
-	needRoot(t)
+	testkit.RequireRoot(t)
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	long := strings.Repeat("long/", 40) + strings.Repeat("n", 255)
@@ -127,7 +123,7 @@ func TestAFolderComesBackAsItWas(t *testing.T) {
 	}
 	runTar := func(t *testing.T, in []byte, args ...string) []byte {
 		if version, _ := exec.Command("tar", "--version").Output(); !bytes.Contains(version, []byte("GNU")) {
-			t.Skip("GNU tar is missing")
+			testkit.NotApplicable(t, "GNU tar is missing")
 		}
 		cmd := exec.Command("tar", append([]string{"--xattrs", "--xattrs-include=*", "--numeric-owner"}, args...)...)
 		cmd.Stdin = bytes.NewReader(in)
@@ -191,7 +187,7 @@ func TestEachCutAndEachChangedByteIsRefused(t *testing.T) {
 }
 
 func TestRefusalsNameTheCauseAndTouchNothingOutside(t *testing.T) {
-	needRoot(t)
+	testkit.RequireRoot(t)
 	outside := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(outside, "file"), []byte("kept"), 0o600))
 	before := describe(t, outside)
@@ -266,7 +262,7 @@ func TestAnImageComesBackAsItWas(t *testing.T) {
 }
 
 func FuzzExtractFolder(f *testing.F) {
-	needRoot(f)
+	testkit.RequireRoot(f)
 	f.Add(archiveOf(f, f.TempDir()))
 	f.Add(plainTar(f, tar.Header{Name: "a", Typeflag: tar.TypeSymlink, Linkname: "../outside"}, tar.Header{Name: "a/b", Size: 3}))
 	f.Add(gzipped(plainTar(f, tar.Header{Name: "d/a", Size: 3}, tar.Header{Name: "b", Typeflag: tar.TypeLink, Linkname: "d/a"})))

@@ -19,7 +19,7 @@ func TestAnEventsFileWakesItsWatch(t *testing.T) {
 	}
 	i := slices.IndexFunc(mounts, func(m mount) bool { return m.v2 })
 	if i < 0 {
-		t.Skip("cgroup2 is not mounted")
+		testkit.NotApplicable(t, "cgroup2 is not mounted")
 	}
 	dir := filepath.Join(mounts[i].dir, fmt.Sprintf("holt-events-test-%d", os.Getpid()))
 	if err := os.Mkdir(dir, 0o755); err != nil {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // What holds for the built-in runtime holds for those that are programs.
@@ -26,7 +27,7 @@ func TestOtherRuntimes(t *testing.T) {
 			p := newPod(t, func(pod *protocol.Pod) { pod.Runtime = program })
 			c := p.container("say", "say", "3")
 			if err := p.Create(timeout(t), c); err != nil && strings.Contains(err.Error(), "hybrid mode") {
-				t.Skip(err) // crun wants cgroups of one version
+				testkit.NotApplicable(t, err) // crun wants cgroups of one version
 			}
 			if ended := p.runToEnd(c); ended.ExitCode != 3 || ended.Error != "" {
 				t.Errorf("ended as %+v, want exit code 3", ended)

@@ -242,9 +242,7 @@ var chromium = flag.String("chromium", "", "the program that TestSlowClientOfChr
 var slowPage []byte
 
 func TestSlowClientOfChromium(t *testing.T) {
-	if *chromium == "" {
-		t.Skip("make chromium runs it")
-	}
+	testkit.Gate(t, "chromium")
 	s, mux, result := newOpenSite(t), http.NewServeMux(), make(chan string, 1)
 	var before atomic.Uint64
 	mux.HandleFunc("/page", func(w http.ResponseWriter, _ *http.Request) { w.Write(slowPage) })

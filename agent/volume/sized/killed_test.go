@@ -55,9 +55,7 @@ var stages = map[string]stage{
 
 // The next agent either finishes the stage, or finds that the pod and the volumes were deleted meanwhile.
 func TestAnAgentThatIsKilled(t *testing.T) {
-	if !failpoint.Built {
-		t.Skip("built without the tag failpoints")
-	}
+	testkit.RequireFailpoints(t)
 	if text := os.Getenv(killedEnv); text != "" {
 		agentToKill(t, text)
 		return

@@ -21,9 +21,9 @@ const quietTries = 20
 func awaitQuiet(ctx context.Context) (share float64, err error) {
 	for range quietTries {
 		begun := time.Now()
-		before, beforeErr := busy()
+		before, beforeErr := BusyTime()
 		time.Sleep(time.Second)
-		after, afterErr := busy()
+		after, afterErr := BusyTime()
 		share = (after - before).Seconds() / time.Since(begun).Seconds() / float64(runtime.NumCPU())
 		if err = errors.Join(beforeErr, afterErr, ctx.Err()); err != nil || share <= maxBusy {
 			break
@@ -32,9 +32,9 @@ func awaitQuiet(ctx context.Context) (share float64, err error) {
 	return share, err
 }
 
-// busy is the time for which all processors together have worked since the machine started, for any process: the
+// BusyTime is the time for which all processors together have worked since the machine started, for any process: the
 // first line of /proc/stat, without what was idle, waited for a disk or is counted twice.
-func busy() (time.Duration, error) {
+func BusyTime() (time.Duration, error) {
 	data, err := os.ReadFile("/proc/stat")
 	if err != nil {
 		return 0, err

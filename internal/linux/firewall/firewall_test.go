@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/firewall"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -129,7 +130,7 @@ func TestCommandIsNamedWhereAnAdministratorDecides(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := os.Stat("/proc/net/ip_tables_names"); err != nil && strings.HasPrefix(name, "legacy") {
-				t.Skip("the kernel has not loaded ip_tables")
+				testkit.NotApplicable(t, "the kernel has not loaded ip_tables")
 			}
 			m := newMachine(t, c.rules)
 			for _, b := range m.allow(t, traffic, 0, 2).Blocked {
@@ -168,7 +169,7 @@ func TestIPv6HasItsOwnRules(t *testing.T) {
 	} {
 		t.Run(command, func(t *testing.T) {
 			if _, err := os.Stat("/proc/net/ip6_tables_names"); err != nil && strings.Contains(command, "legacy") {
-				t.Skip("the kernel has not loaded ip6_tables")
+				testkit.NotApplicable(t, "the kernel has not loaded ip6_tables")
 			}
 			m := newMachine(t, rules)
 			m.allow(t, traffic, 0, 0)

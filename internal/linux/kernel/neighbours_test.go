@@ -63,7 +63,7 @@ func TestNeighbourLimitsOnlyRise(t *testing.T) {
 
 func TestCheckNeighbours(t *testing.T) {
 	if _, err := os.Stat(netSysctls + "/ipv4/neigh/default/gc_thresh3"); err != nil {
-		t.Skip("only the first network namespace shows the limits")
+		testkit.NotApplicable(t, "only the first network namespace shows the limits")
 	}
 	testkit.Must(t, CheckNeighbours(1))
 	if err := CheckNeighbours(math.MaxInt32 + 1); !strings.Contains(fmt.Sprint(err), "run sysctl") {

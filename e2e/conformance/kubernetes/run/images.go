@@ -149,7 +149,7 @@ func recipes(suite string) (map[string]recipe, error) {
 			layers: []ociarchive.Layer{program("regression-issue-74839", "/regression-issue-74839", 0o755)},
 		},
 	}
-	// These programs are optional, because make test runs the suite without them.
+	// These programs are optional, because CI runs the suite without them.
 	for repository, optional := range map[string]struct {
 		name, as string
 		base     []ociarchive.Layer

@@ -14,8 +14,8 @@ func (s selection) beginResult() figures.Result {
 	return figures.Begin("make conformance", "FOCUS="+s.focus)
 }
 
-// saveResult keeps the outcomes for make figures, because the next run removes the JUnit file. The quick list of
-// make test is not kept: in a fresh checkout its few tests would replace the published totals.
+// saveResult keeps the outcomes for make figures, because the next run removes the JUnit file. The quick list that
+// CI runs is not kept: in a fresh checkout its few tests would replace the published totals.
 // The storage lists are not kept either, because they run on another cluster than the totals describe.
 func (o options) saveResult(run figures.Result, r report) error {
 	if o.storage || filepath.Base(o.list) == "quick.txt" {

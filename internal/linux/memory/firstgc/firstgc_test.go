@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"testing"
 	"time"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func percent() uint64 {
@@ -20,7 +22,7 @@ func init() { atStart = percent() }
 
 func TestOnlyTheFirstCollectionIsPostponed(t *testing.T) {
 	if os.Getenv("GOGC") != "" {
-		t.Skip("GOGC overrides the package")
+		testkit.NotApplicable(t, "GOGC overrides the package")
 	}
 	if atStart != 200 {
 		t.Errorf("the process started with %d percent, want 200", atStart)

@@ -1,0 +1,49 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+// TestCommandsWithoutAQuorum leaves one of three servers running. Commands that need a leader say so quickly, and the others answer.
+func TestCommandsWithoutAQuorum(t *testing.T) {
+	sideBySide(t, medium)
+	const noLeader, promised = "has had no leader for", 15 * time.Second
+	c := ownCluster(t, harness.Size{Servers: 3})
+	run := func(want, program string, args ...string) time.Duration {
+		t.Helper()
+		cmd := exec.CommandContext(within(t, bound), program, args...)
+		cmd.Env = append(os.Environ(), "KUBECONFIG="+c.Local.Kubeconfig(), "HOME="+t.TempDir()) // kubectl has no cache of discovery
+		began := time.Now()
+		out, _ := cmd.CombinedOutput() // most of the commands are meant to fail
+		if !strings.Contains(string(out), want) {
+			t.Errorf("%s printed %q, want %q", args, out, want)
+		}
+		return time.Since(began)
+	}
+	runQuickly := func(want, program string, args ...string) {
+		t.Helper()
+		if took := run(want, program, args...); took > promised {
+			t.Errorf("%s took %s, want at most %s", args, took, promised)
+		}
+	}
+	testkit.Must(t, c.Local.Kill(t.Context(), "server-2"))
+	testkit.Must(t, c.Local.Kill(t.Context(), "server-3"))
+
+	run(noLeader, programs.Kubectl, "get", "pods") // the first request waits for an election
+	runQuickly(noLeader, programs.Kubectl, "get", "pods")
+	runQuickly(noLeader, programs.Kubectl, "create", "configmap", "refused")
+	runQuickly(noLeader, programs.Kubectl, "apply", "-f", programs.Examples+"/whoami.yaml")
+	runQuickly(noLeader, programs.Holt, "why", "deployment/whoami")
+	runQuickly("server-3", programs.Holt, "status")
+	runQuickly("kube-system", programs.Kubectl, "get", "--raw", "/api/v1/namespaces?resourceVersion=0")
+
+	testkit.Must(t, c.Local.Start(within(t, bound), "server-2"))
+	run("created", programs.Kubectl, "create", "configmap", "accepted")
+}
