@@ -3,8 +3,10 @@
 # the console's tests. Nothing else is fetched.
 #
 #   make run     a cluster of 3 servers and 2 agents on this machine, with the example on it
+#   make test    the quick tests, and a smoke test on a real cluster
 #   make check   lint and the quick tests, without root
-#   make test    every check and test
+#   .ci/run      make test, and then all other checks except the gates
+#   make gates   when each of the long tests last passed
 #   make help    the other targets
 
 SHELL := /bin/bash
@@ -17,7 +19,9 @@ MAKEFLAGS += --no-print-directory
 # One set of flags for every go command: packages compiled by one target are then reused by the next. In all
 # there are two variants of each package, plain and -race; the shim shares the plain one, save for its cgo.
 export CGO_ENABLED := 0
-export GOFLAGS := -trimpath -buildvcs=false
+# Every program is linked with -s -w, so the compiler need not write debug data. The compiler and the linker are also much faster
+# if they collect garbage only near a memory limit; -toolexec keeps that setting away from the tests.
+export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
 
 # Between releases, a checkout adds the number of its commits and its hash to the name. An archive has only the name.
 RELEASE     := $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' cli/version.go)
@@ -40,7 +44,7 @@ KUBECTL    := bin/kubectl --kubeconfig $(KUBECONFIG)
 # What the shim needs to build: a C compiler, a static libc and libseccomp.
 BUILD_PACKAGES := gcc libc6-dev libseccomp-dev pkg-config
 # What the tests look at the machine with. Holt itself executes none of it.
-TEST_PACKAGES  := iproute2 nftables iptables procps e2fsprogs xfsprogs dbus-daemon curl minisign podman buildah
+TEST_PACKAGES  := iproute2 nftables iptables procps e2fsprogs xfsprogs dbus-daemon curl minisign
 
 # $(call install,PACKAGES): asks apt only for what is missing, so that a machine without a network can build again.
 define install
@@ -124,9 +128,9 @@ down: ## stop the local cluster and remove all that it left
 	bin/holt down
 	rm -f $(KUBECONFIG)
 
-test: test-packages shim lint clients console-check unit simulate-short conformance-quick e2e ## lint, unit, e2e and a short chaos run; needs root
+test: quick smoke ## the quick tests of every package, and a smoke test on a real cluster; needs root
 
-include make/unit.mk make/console.mk make/e2e.mk make/vm.mk make/conformance.mk make/bench.mk
+include make/unit.mk make/console.mk make/e2e.mk make/vm.mk make/conformance.mk make/gates.mk make/bench.mk
 
 clean: ## remove what was built
 	rm -rf bin $(SHIM) console/node_modules

@@ -20,7 +20,7 @@ suite:
 	(cd "$$(go list -m -f '{{.Dir}}' k8s.io/kubernetes)/test/images" && cp --parents {kitten,nautilus}/html/* agnhost/porter/localhost.* $(SUITE)/sources); \
 	nice -n 5 go test -c -vet=off -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(SUITE)/e2e.test k8s.io/kubernetes/test/e2e
 
-# The programs of the suite's tests of other API servers. make test does not build them.
+# The programs of the suite's tests of other API servers. CI does not build them.
 suite-aggregator:
 	@[ -x $(SUITE)/etcd ] || nice -n 5 go -C e2e/programs/peers build -ldflags '-s -w' -o $(SUITE)/etcd ./etcd
 	@[ -x $(SUITE)/sample-apiserver ] || nice -n 5 go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w$(KUBERNETES_VERSION)' \
@@ -53,7 +53,7 @@ conformance-storage: build images kubectl test-packages suite csi-sanity ## Kube
 csi-sanity: suite-storage ## csi-sanity against the CSI test driver; needs root
 	unshare --mount e2e/programs/csi/sanity.sh bin/csi $(SUITE)/csi-sanity
 
-# A few quick ones, on a machine that has built the suite for make conformance.
+# A few quick ones for CI, on a machine that has built the suite for make conformance.
 conformance-quick:
 	@if [ -x $(SUITE)/e2e.test ]; then $(MAKE) conformance FOCUS= LIST=e2e/conformance/kubernetes/run/quick.txt; \
 	else echo 'Skipped the quick conformance tests: make suite builds them once, in about ten minutes.'; fi

@@ -1,24 +1,42 @@
 # Tests of whole clusters, whose hosts are network namespaces of this machine.
 
-E2E_TIMEOUT ?= 40m
+E2E_TIMEOUT ?= 60m
 TORTURE     ?= 10m
 KILLS       ?= 50
 
-# -count=1: the binary under test is not among the inputs that go's test cache knows of.
-# -p 2: the chaos run and the other packages take turns beside package e2e, whatever the number of cores.
-E2E = HOLT_TEST_ROOT=1 go test -count=1 -p 2 -timeout $(E2E_TIMEOUT)
+# The releases that the upgrade tests start from, each built from the repository's history by its own Makefile.
+RELEASED := v0.1.0 v0.2.0 v0.3.0
+COMMIT_v0.1.0 := c7fcd8f70867c6a182e86e74b9de386f5f0f904d
+COMMIT_v0.2.0 := 5369ff2b4ac04e812ec42c84d927c05383694912
+COMMIT_v0.3.0 := a9e3102b28710742048ea92a64932a59c8c2fd6f
+NEWEST   := $(lastword $(RELEASED))
 
-# The browser takes all cores, so its tests run after the others.
-e2e: build available-releases images kubectl helm operator csi devices distribution test-packages postgresql alerts browser ## clusters of several hosts on this machine, and a short chaos run
-	$(E2E) $$(go list ./e2e/... | grep -v '/e2e/console$$')
-	$(E2E) ./e2e/console
-	@for release in $(RELEASED); do \
-		[ -x bin/holt-$$release ] || echo "Skipped the tests that run release $$release, such as the upgrade from it: $(NO_HISTORY)"; \
-	done
+# -count=1: the binary under test is not among the inputs that go's test cache knows of.
+# -p 1: a package's clusters share the processors neither with another package nor with the compiler.
+E2E = HOLT_TEST_ROOT=1 HOLT_TARGET=$@ $(GO_TEST) -count=1 -p 1 -timeout $(E2E_TIMEOUT)
+
+# The packages of e2e with slow tests. make test has run all tests of the others.
+CLUSTER_PACKAGES := ./e2e ./e2e/addresses ./e2e/chaos ./e2e/console
+
+smoke: build images kubectl test-packages testreport ## only the smoke test of make test
+	$(E2E) -json -run '^TestSmoke$$' ./e2e $(REPORT)
+
+e2e: e2e-programs testreport ## clusters of several hosts on this machine, and a short chaos run
+	$(E2E) -json -skip '^TestSmoke$$' $(CLUSTER_PACKAGES) $(REPORT)
+
+# The tests of ACME start Pebble with go run, which then finds it compiled.
+e2e-programs: build bin/holt-$(NEWEST) images kubectl helm operator csi devices distribution test-packages postgresql prometheus browser ## all that make e2e runs
+	$(call install,podman buildah)
+	go build -o /dev/null ./internal/testkit/acmetest/pebble
+
+e2e-releases: build released images kubectl test-packages ## upgrades from the older releases, and their backups
+	$(E2E) -v -run '^Test(Upgrade|UpgradeCommandFromV020|BackupOfTheRelease|PushBesideARelease|Rotation)$$' ./e2e
+
+LONG ?= StarvedServers|PowerCut|OneWriter|LargeBackup|ANamespaceHarmsOnlyItself
 
 e2e-long: build images kubectl test-packages ## the long forms of the tests of starved servers, power cuts, partitions, backups and limits
 	HOLT_STARVED_FOR=10m HOLT_POWER_CUTS=50 HOLT_PARTITIONS=20 HOLT_BACKUP_MB=200 HOLT_FULL_LIMITS=. \
-		$(E2E) -parallel 1 -v -run '^Test(StarvedServers|PowerCut|OneWriter|LargeBackup|ANamespaceHarmsOnlyItself)$$' ./e2e
+		$(E2E) -parallel 1 -v -run '^Test($(LONG))$$' ./e2e
 
 e2e-deploy: ENGINE = podman
 e2e-deploy: build images kubectl test-packages postgresql ## holt deploy, also of the guestbook: built by ENGINE=podman or buildah, with HTTPS, and updated under load
@@ -65,32 +83,24 @@ prometheus:
 	for package in *.deb; do dpkg-deb -x "$$package" .; done; \
 	install -D -t $(CURDIR)/bin usr/bin/prometheus usr/bin/promtool
 
-# The releases that the upgrade tests start from, each built from the repository's history by its own Makefile.
-RELEASED := v0.1.0 v0.2.0
-COMMIT_v0.1.0 := c7fcd8f70867c6a182e86e74b9de386f5f0f904d
-COMMIT_v0.2.0 := 5369ff2b4ac04e812ec42c84d927c05383694912
-OLDEST   := $(firstword $(RELEASED))
-
 # Without the check for .git, an archive would ask the repository in which it was unpacked.
 in-history = [ -e .git ] && git cat-file -e '$(COMMIT_$(1))^{commit}' 2>/dev/null
 NO_HISTORY := this source tree has no history to build it from. Use a full clone, or in a shallow clone run: git fetch --unshallow
 
 released: $(RELEASED:%=bin/holt-%) ## bin/holt-NAME for each release, built from the history
 
-available-releases:
-	@$(foreach release,$(RELEASED),if $(call in-history,$(release)); then $(MAKE) -s bin/holt-$(release); fi;)
-
+# With this build's GOFLAGS, a release finds its dependencies in the build cache.
 $(RELEASED:%=bin/holt-%): bin/holt-%:
 	@$(call in-history,$*) || { echo 'make: release $* is missing, and $(NO_HISTORY)' >&2; exit 1; }
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
 	git archive $(COMMIT_$*) | tar -x -C "$$source"; \
-	$(MAKE) -C "$$source" build VERSION=$*; \
+	$(MAKE) -C "$$source" build VERSION=$* GOFLAGS="$$GOFLAGS"; \
 	install -D "$$source/bin/holt" $@.new; \
 	mv $@.new $@
 
 # Add a new release to RELEASED first, and commit the archive.
-release-data: build images kubectl test-packages bin/holt-$(lastword $(RELEASED)) ## record the data that the newest release writes, for the tests of formats
-	go run ./e2e/formats bin/holt-$(lastword $(RELEASED)) internal/testkit/releasedata/$(lastword $(RELEASED)).zip
+release-data: build images kubectl test-packages bin/holt-$(NEWEST) ## record the data that the newest release writes, for the tests of formats
+	go run ./e2e/formats bin/holt-$(NEWEST) internal/testkit/releasedata/$(NEWEST).zip
 
 # SEED=N repeats a schedule of faults.
 TORTURE_FLAGS = $(if $(SEED),-seed $(SEED))
@@ -117,7 +127,7 @@ chaos: build images kubectl test-packages postgresql ## PostgreSQL, a site and J
 	go run ./e2e/chaos $(if $(FOR),-for $(FOR)) $(if $(SEED),-seed $(SEED)) $(if $(ONLY),-only '$(ONLY)')
 
 chaos-csi: build images kubectl csi test-packages postgresql ## PostgreSQL on a CSI volume through a power cut, a reboot and a partition
-	HOLT_CHAOS_CSI=1 $(E2E) -v -run '^TestPostgreSQLOnACSIVolume$$' ./e2e/chaos
+	$(E2E) -v -run '^TestPostgreSQLOnACSIVolume$$' ./e2e/chaos
 
 chaos-short: build images kubectl test-packages postgresql ## only the short chaos run of make e2e
 	$(E2E) -v -run '^TestShortRun$$' ./e2e/chaos

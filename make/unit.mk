@@ -2,32 +2,46 @@
 
 FUZZTIME    ?= 20s
 HOURS       ?= 50
-# More flags for go test in check and unit. TESTFLAGS=-count=1 ignores cached results.
+# More flags for go test in test, check and unit. TESTFLAGS=-count=1 ignores cached results.
 TESTFLAGS   ?=
 
 # libcontainer does not compile without cgo, and everything else is built without it: each is read as it is built.
 PURE = $$(go list ./... | grep -vE '/agent/shim(/|$$)')
 UNITS = $$(go list ./... | grep -vE '/holt/e2e(/|$$)')
-# The packages of e2e that have tests without a cluster. Their other tests skip under -short.
-E2E_UNITS := ./e2e ./e2e/bench/... ./e2e/chaos/judge ./e2e/formats ./e2e/torture/...
 
 # Files that end with .sh or begin with the #! of a shell. find works in a source archive too, which git does not.
 SCRIPTS = $$(find . \( -path ./bin -o -name .git -o -name .vagrant -o -name node_modules \) -prune -o -type f \( -name '*.sh' -o ! -name '*.*' \) \
 	-exec awk 'FILENAME ~ /\.sh$$/ || /^\043!.*[ \/](ba)?sh( |$$)/ { print FILENAME } { nextfile }' {} +)
 
-# lint has vetted the tests already, and a binary without debug information links in half the time.
+# go vet belongs to lint, and a binary without debug information links in half the time.
+GO_TEST = go test -vet=off -ldflags='-s -w' $(TESTFLAGS)
 # Many tests wait more than they compute, so two packages run for each core.
-GO_TEST = go test -vet=off -ldflags='-s -w' -p $$((2 * $$(nproc))) $(TESTFLAGS)
+UNIT_TEST = $(GO_TEST) -json -p $$((2 * $$(nproc)))
+# Ends each command of UNIT_TEST. It prints what plain go test would, and keeps the results for the summary of .ci/run.
+REPORT = | bin/testreport print
 
-# $(call without,WHAT,PACKAGES) says what lint leaves out for want of a program. Under make test, nothing may be left out.
+testreport:
+	go build -ldflags '-s -w' -o bin/testreport ./internal/testkit/testreport
+
+# $(call without,WHAT,PACKAGES) says what lint leaves out for want of a program. Under lint-all, nothing may be left out.
 without = echo 'make: lint leaves out $(1); on Debian, install $(2)' >&2; $(if $(COMPLETE),exit 1,true)
-test: COMPLETE := yes
-test: TEST_PACKAGES += shellcheck
-test unit: TEST_PACKAGES += nghttp2-client
 
-check: lint ## lint and the quick tests; needs no root, installs nothing
-	$(GO_TEST) -short $(UNITS) $(E2E_UNITS)
-	@echo 'make check has skipped the slow tests$(if $(filter 0,$(shell id -u)),, and the tests that need root); make test runs them.'
+check: lint testreport ## lint and the quick tests; needs no root, installs nothing
+	$(UNIT_TEST) -short ./... $(REPORT)
+	@echo 'make check has skipped the slow tests$(if $(filter 0,$(shell id -u)),, and the tests that need root); .ci/run runs them.'
+
+quick unit: export HOLT_TEST_ROOT := 1
+quick unit: export HOLT_SHIM := $(CURDIR)/$(SHIM)
+
+quick: test-packages shim testreport ## only the quick tests of make test
+	$(UNIT_TEST) -short $(PURE) $(REPORT)
+	$(SHIM_ENV) $(UNIT_TEST) -short -tags '$(SHIM_TAGS)' ./agent/shim/... $(REPORT)
+
+lint-all: COMPLETE := yes
+lint-all: lint-packages lint
+
+lint-packages:
+	$(call install,$(BUILD_PACKAGES) shellcheck)
 
 lint: ## gofmt, go vet, staticcheck, shellcheck and actionlint
 	@unformatted=$$(gofmt -l .); \
@@ -42,9 +56,9 @@ lint: ## gofmt, go vet, staticcheck, shellcheck and actionlint
 	@if command -v shellcheck >/dev/null; then $(MAKE) lint-scripts; else $(call without,the shell scripts,shellcheck); fi
 	go -C e2e/programs/linters tool actionlint $(CURDIR)/.github/workflows/*.yaml
 
-# go list -export compiles into the cache, and links nothing. go test ignores the build constraints of named files.
-clients: ## compile holt for macOS and Windows
-	for client in $(ALL_CLIENTS); do GOOS=$${client%/*} GOARCH=$${client#*/} go list -export -f "$$client" .; done
+# go test ignores the build constraints of named files.
+clients: ## type-check holt for macOS and Windows; make dist builds it
+	go run ./internal/testkit/typecheck . $(ALL_CLIENTS)
 	cd cli && $(GO_TEST) $$(GOOS=darwin go list -f '{{join .GoFiles " "}}') system_other_test.go
 
 MEMBERS ?= 1000
@@ -70,26 +84,27 @@ bin/nginx:
 	for package in $$dir/*.deb; do dpkg-deb --extract $$package $$dir/root; done; \
 	mkdir -p bin; mv $$dir/root $@
 
-# The tests that call testkit.WithoutRace, as a pattern for -run and their packages.
-WITHOUT_RACE = $$(grep -rlF --include='*_test.go' 'testkit.WithoutRace(' . | xargs awk ' \
-	/^func / { name = $$2; sub(/\(.*/, "", name) } \
-	/testkit\.WithoutRace\(/ { dir = FILENAME; sub(/[^\/]*$$/, "", dir); dirs = dirs " " dir; names = names "|^" name "$$" } \
+# The slow tests that call testkit.WithoutRace, as a pattern for -run and their packages. make test runs the quick ones.
+SLOW_WITHOUT_RACE = $$(grep -rlF --include='*_test.go' 'testkit.WithoutRace(' . | sort | xargs awk ' \
+	/^func / { name = $$2; sub(/\(.*/, "", name); slow = withoutRace = 0 } \
+	/testkit\.Slow\(/ { slow = 1 } \
+	/testkit\.WithoutRace\(/ { withoutRace = 1 } \
+	/^}/ && slow && withoutRace { dir = FILENAME; sub(/[^\/]*$$/, "", dir); dirs = dirs " " dir; names = names "|^" name "$$" } \
 	END { print substr(names, 2) dirs }')
 
 # The race detector is C code, and with cgo on the tests see the shim's packages as the shim is built.
 # By default, a program with the detector sleeps for a second before it exits.
-unit: export HOLT_TEST_ROOT := 1
-unit: export HOLT_SHIM := $(CURDIR)/$(SHIM)
-unit: shim test-packages bin/nginx ## the tests of all packages, under the race detector; needs root
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags seccomp -timeout 15m $(UNITS)
-	$(GO_TEST) -run $(WITHOUT_RACE)
-	$(GO_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image ./agent/devices ./agent/volume/sized
-	go -C packaging/tools test .
+unit: test-packages shim testreport bin/nginx ## all packages under the race detector, and their slow tests; needs root
+	$(call install,nghttp2-client podman buildah)
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(UNIT_TEST) -race -tags seccomp -timeout 15m $(UNITS) $(REPORT)
+	$(UNIT_TEST) -run $(SLOW_WITHOUT_RACE) $(REPORT)
+	$(UNIT_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image ./agent/devices ./agent/volume/sized $(REPORT)
+	(cd packaging/tools && $(UNIT_TEST) .) $(REPORT)
 
 # The test runs in a network namespace, so that the browser reaches nothing but loopback.
 chromium: ## Chromium as a slow client of HTTP/2; needs root
 	$(call install,chromium iproute2)
-	$(GO_TEST) -count=1 -exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' sh" ./agent/sites/httpproxy \
+	HOLT_TARGET=$@ $(GO_TEST) -count=1 -exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' sh" ./agent/sites/httpproxy \
 		-run '^TestSlowClientOfChromium$$' -chromium chromium
 
 # go fuzzes one test at a time.

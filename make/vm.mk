@@ -1,20 +1,20 @@
 # Tests in virtual machines, which have systemd, cgroup v2 and a stock kernel.
 
 MACHINES    ?= 1
+# STEPS='sized failover' selects steps of a scenario.
+STEPS       ?=
 
 vm-packages: test-packages
 	$(call install,qemu-system-x86 mmdebstrap openssh-client)
 
 vm: build images kubectl vm-packages ## Holt in a virtual machine; MACHINES=3 for a cluster
 	$(if $(filter 3,$(MACHINES)),$(MAKE) dist ARCHES=amd64)
-	e2e/vm/run.sh $(MACHINES)
-	$(if $(filter 1,$(MACHINES)),$(MAKE) vm-install)
+	e2e/vm/run.sh $(MACHINES) $(STEPS)
 
 vm-install: images kubectl vm-packages ## each way to install, upgrade and uninstall Holt
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/goinstall.sh
-	e2e/vm/run.sh install
-	e2e/vm/run.sh quickstart
+	e2e/vm/run.sh install $(STEPS)
 
 vm-arm64: images kubectl vm-packages ## the steps of vm on an emulated arm64 machine, from the .deb
 	$(call install,qemu-system-arm ipxe-qemu kmod cpio xz-utils)
@@ -22,7 +22,7 @@ vm-arm64: images kubectl vm-packages ## the steps of vm on an emulated arm64 mac
 	go run ./examples/images -arch arm64 -o bin/images-arm64
 	e2e/vm/run.sh arm64 $(STEPS)
 
-vm-quickstart: images vm-packages ## the commands of the quickstart on a fresh machine; also part of vm-install
+vm-quickstart: images vm-packages ## the commands of the quickstart on a fresh machine
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/run.sh quickstart
 
@@ -33,7 +33,7 @@ vm-upgrade: released images kubectl vm-packages ## three machines go from the ol
 vm-drivers: build images kubectl vm-packages ## two machines with an NFS export that hangs, and a log collector
 	e2e/vm/run.sh drivers
 
-# STEPS='sized failover' selects steps, and STEPS=hold keeps the machines up. SEED=N repeats an order of the CUTS=30 power cuts.
+# STEPS=hold keeps the machines up. SEED=N repeats an order of the CUTS=30 power cuts.
 vm-volumes: build images kubectl vm-packages postgresql ## the classes sized and replicated through each failure, power cuts and PostgreSQL
 	go build -ldflags '-s -w' -o bin/ledger ./e2e/vm/ledger
 	go test -c -ldflags '-s -w' -o bin/mirror.test ./agent/volume/mirror

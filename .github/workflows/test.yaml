@@ -28,7 +28,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the upgrade tests build the releases
+          fetch-depth: 0 # the upgrade test builds the newest release
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
@@ -37,30 +37,35 @@ jobs:
         if: always()
         run: sudo chown -R "$USER" "$(go env GOCACHE)" "$(go env GOMODCACHE)"
 
-  nightly:
+  list-gates:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 10
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+          cache: false
+      - id: list
+        run: |
+          names=$(go run ./e2e/gates names)
+          # The virtual machines are made from the host's mirror of Debian, and the backups of volumes need MinIO.
+          names=$(jq -c 'map(select(test("^(vm|vagrant|e2e-volume-backups)") | not))' <<<"$names")
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  nightly:
+    needs: list-gates
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - target: e2e-long
-          - target: gossip-scale
-          - target: fuzz
-          - target: chaos
-          - target: torture
-          - target: simulate
-          - target: vulncheck
-          - target: conformance
-            focus: '\[sig-(api-machinery|apps|architecture|auth|cli|instrumentation|network|scheduling|storage)\].*\[Conformance\]'
-          - target: conformance # five of these tests are known to fail: docs/reference/conformance.md
-            focus: '\[sig-node\].*\[Conformance\]'
-            may-fail: true
-    continue-on-error: ${{ matrix.may-fail == true }}
+        gate: ${{ fromJSON(needs.list-gates.outputs.names) }}
     env:
-      TARGET: ${{ matrix.target }}
-      FOCUS: ${{ matrix.focus }}
+      GATE: ${{ matrix.gate }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -69,4 +74,4 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false
-      - run: sudo env "PATH=$PATH" make "$TARGET" FOCUS="$FOCUS"
+      - run: sudo env "PATH=$PATH" make gate GATE="$GATE"

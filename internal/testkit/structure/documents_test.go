@@ -122,11 +122,13 @@ type mod struct {
 	direct []string // modules required without "// indirect"
 	all    []string // every required module
 	tools  []string // packages, not modules
+	// versions has the version of every required module.
+	versions map[string]string
 }
 
 // parseMod reads require and tool directives; go itself has checked the syntax.
 func parseMod(content string) mod {
-	var m mod
+	m := mod{versions: map[string]string{}}
 	block := ""
 	for line := range strings.Lines(content) {
 		code, comment, _ := strings.Cut(line, "//")
@@ -148,6 +150,7 @@ func parseMod(content string) mod {
 			m.tools = append(m.tools, words[1])
 		case words[0] == "require" && len(words) == 3:
 			m.all = append(m.all, words[1])
+			m.versions[words[1]] = words[2]
 			if strings.TrimSpace(comment) != "indirect" {
 				m.direct = append(m.direct, words[1])
 			}
@@ -162,15 +165,10 @@ var (
 	fileNames  = regexp.MustCompile(`^[A-Z][A-Za-z]*(\.md)?$`) // LICENSE, Makefile, README.md
 	goName     = regexp.MustCompile(`^([a-z][a-z0-9_]*\.go|(Test|Fuzz|Benchmark)[A-Z]\w*)$`)
 	targetName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
-	targets    = regexp.MustCompile(`(?m)^([a-z][a-z0-9 -]*):([^=]|$)`)
 )
 
 func pageReferences(tr *tree) []string {
-	made := makeTargets(tr.read("Makefile"))
-	included, _ := fs.Glob(os.DirFS(tr.root), "make/*.mk")
-	for _, name := range included {
-		made = append(made, makeTargets(tr.read(name))...)
-	}
+	made := tr.makeRules()
 	goNames := map[string]bool{}
 	for _, f := range tr.files {
 		goNames[path.Base(f.path)] = true
@@ -195,7 +193,7 @@ func pageReferences(tr *tree) []string {
 				}
 			}
 			for _, target := range wanted {
-				if !slices.Contains(made, target) {
+				if made[target] == nil {
 					out = append(out, fmt.Sprintf("%s:%d: the Makefile has no target %s", page, i+1, target))
 				}
 			}
@@ -234,14 +232,6 @@ func linked(page, text string) []string {
 		}
 	}
 	return paths
-}
-
-func makeTargets(makefile string) []string {
-	var out []string
-	for _, match := range targets.FindAllStringSubmatch(makefile, -1) {
-		out = append(out, strings.Fields(match[1])...)
-	}
-	return out
 }
 
 // named returns the paths, Go files and tests that a line of a page names, and its make targets.
