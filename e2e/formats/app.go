@@ -187,7 +187,10 @@ func (a *appCluster) moveToLoopback(ctx context.Context) error {
 	if err := moved.process.Process.Signal(os.Interrupt); err != nil { // unlike a kill, this lets it save the history
 		return err
 	}
-	return moved.process.Wait()
+	if err := moved.process.Wait(); err != nil {
+		return err
+	}
+	return moved.makeSnapshot(ctx) // a server that replayed the log would find the old addresses there
 }
 
 func (a *appCluster) addFiles() error {

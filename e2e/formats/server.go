@@ -69,14 +69,14 @@ func (s *releasedServer) kill() {
 	}
 }
 
-// makeSnapshot uses holt server recover, because a running server writes its first snapshot after thousands of entries.
+// makeSnapshot needs a stopped server. It uses holt server recover, because a running server writes its first snapshot only
+// after thousands of entries.
 func (s *releasedServer) makeSnapshot(ctx context.Context) error {
-	s.kill()
 	out, err := exec.CommandContext(ctx, s.programs.Holt, "server", "recover", "--yes", "--data-dir", s.data("")).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("holt server recover: %w: %s", err, out)
 	}
-	return s.start(ctx)
+	return nil
 }
 
 func (s *releasedServer) data(file string) string { return filepath.Join(s.dir, "server", file) }
@@ -101,7 +101,11 @@ func (s *releasedServer) fill(ctx context.Context) error {
 	}
 	run(s.programs.Kubectl, "apply", "--server-side", "-f", manifest("snapshot.yaml"))
 	if err == nil {
+		s.kill()
 		err = s.makeSnapshot(ctx)
+	}
+	if err == nil {
+		err = s.start(ctx)
 	}
 	run(s.programs.Holt, "keys", "rotate")
 	run(s.programs.Kubectl, "apply", "--server-side", "-f", manifest("log.yaml"))
