@@ -53,8 +53,8 @@ func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
 	return NewPatient(servers, tls, userAgent, 0)
 }
 
-// NewPatient is like New, for callers that do not retry. A request that is safe to repeat leaves a silent or lost server
-// quickly, and keeps trying all servers until patience has passed. Any other request waits that long for its one server.
+// NewPatient is like New, for callers that do not retry. A read leaves a silent server quickly, while a write that was sent
+// waits for its server until patience has passed. Requests that are safe to repeat keep trying all servers for that long.
 func NewPatient(servers []string, tls *tls.Config, userAgent string, patience time.Duration) (*Client, error) {
 	least := minTimeout
 	if len(servers) == 1 { // giving up early helps only if there is another server to ask

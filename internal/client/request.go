@@ -29,7 +29,7 @@ type Request struct {
 	// Header has further headers, which replace the client's own. It may ask for an upgrade to a WebSocket.
 	Header http.Header
 	// Idempotent marks a write that does no harm when it is carried out twice, such as a server-side apply or a dry run.
-	// If its answer is lost, it is repeated like a read.
+	// If its connection breaks, it is repeated.
 	Idempotent bool
 	// Resumable says that the caller starts a broken stream again by itself. Such a stream ends soon after its server falls
 	// silent, even in a client of NewPatient.

@@ -151,7 +151,9 @@ func (c *Client) sendTo(ctx context.Context, server string, call call) (resp *ht
 			sent = true
 			conn = info.Conn
 			c.reached.Store(true)
-			if !call.safeToRepeat() { // no other server may get the request now
+			// A write waits for its server. Even an idempotent one must not leave a stalled server early, because that server
+			// could still carry it out after the caller's next write.
+			if call.Method != http.MethodGet {
 				release()
 				release = hold(conn, c.patience)
 			}
