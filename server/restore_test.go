@@ -100,6 +100,7 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 
 func TestALargeRestoreIsInterrupted(t *testing.T) {
 	testkit.WithoutRace(t)
+	testkit.Slow(t)
 	all, stops := three(t)
 	ordered := leaders(t, all)
 	cl := api(t, ordered[1])

@@ -155,6 +155,7 @@ func (c *cluster) changeAtRandom(t *testing.T, r *rand.Rand) {
 // TestKernelAgreesWithANaiveModel changes policies, labels and backends, and sends packets after each batch of changes.
 func TestKernelAgreesWithANaiveModel(t *testing.T) {
 	testkit.WithoutRace(t)
+	testkit.Slow(t)
 	c, r := newCluster(t), rand.New(rand.NewPCG(*seed, 0))
 	c.setPolicy(t, "empty", "keeps-the-table", in)
 	c.sync(t)

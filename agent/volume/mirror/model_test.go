@@ -32,6 +32,7 @@ func realRules() rules {
 
 func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	testkit.WithoutRace(t)
+	testkit.Slow(t)
 	states, loss := realRules().search()
 	if loss != nil || states < 10000 {
 		t.Fatalf("after %d states:\n%s", states, strings.Join(loss, "\n"))
@@ -41,6 +42,7 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 
 func TestEachRuleIsNeeded(t *testing.T) {
 	testkit.WithoutRace(t)
+	testkit.Slow(t)
 	// except changes the answer to one question.
 	except := func(r *rules, question drbd.Question, answer func(view) (copies.Spec, bool)) {
 		r.answer = func(v view, q drbd.Question) (copies.Spec, bool) {
