@@ -20,8 +20,10 @@ MAKEFLAGS += --no-print-directory
 # there are two variants of each package, plain and -race; the shim shares the plain one, save for its cgo.
 export CGO_ENABLED := 0
 # Every program is linked with -s -w, so the compiler need not write debug data. The compiler and the linker are also much faster
-# if they collect garbage only near a memory limit; -toolexec keeps that setting away from the tests.
-export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
+# if they collect garbage only near a memory limit, and if each of the many that run at once leaves cores to the others.
+# -toolexec keeps these settings away from the tests.
+TOOL_ENV := GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=$(shell echo $$((($$(nproc) + 1) / 2)))
+export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false '-toolexec=env $(TOOL_ENV)'
 
 # Between releases, a checkout adds the number of its commits and its hash to the name. An archive has only the name.
 RELEASE     := $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' cli/version.go)
