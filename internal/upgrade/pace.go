@@ -12,8 +12,8 @@ import (
 // paceInterval is how long a pacedReader works before it rests.
 const paceInterval = 100 * time.Millisecond
 
-// pacedReader leaves half of a processor to the pods while a binary is received or hashed. Holt's unit has fifty times their
-// CPU weight, so on a machine with one slow processor it would otherwise starve them until their probes fail.
+// pacedReader leaves half of a processor to the pods while a binary is received or hashed. Holt's unit has a higher CPU
+// weight than they have, so on a machine with one slow processor it could otherwise starve them until their probes fail.
 type pacedReader struct {
 	reader io.Reader
 	// cpuTime returns the processor time that this process has used so far.
