@@ -102,9 +102,15 @@ start_site() {
 	eventually ask_site
 }
 
-# finish STATUS keeps the machines' journals and removes their disks.
+# finish STATUS keeps the machines' journals and removes their disks. The logs of a failure get a directory of their own, because
+# the next part of a gate empties bin/vm.
 finish() {
 	for n in "${!qemu[@]}"; do on "$n" 'journalctl --no-pager -o short-precise' >"$work/journal$n.log" 2>&1 || true; done
 	rm -f "$work"/{disk?,next,broken}
-	[ "$1" = 0 ] || report_failure "$work"
+	[ "$1" != 0 ] || return 0
+	local kept=$work-failed/${scenario:?}-${step:-start}
+	rm -rf "$kept"
+	mkdir -p "$kept"
+	find "$work" -maxdepth 1 -name '*.log' -exec cp -t "$kept" {} +
+	report_failure "$kept"
 }
