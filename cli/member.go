@@ -43,11 +43,13 @@ be asked, also while there is no leader; then the list is what that server knows
 			if output != "" && output != "json" {
 				return fmt.Errorf("-o %s is not known; use -o json, or leave it out for a table", output)
 			}
-			var l membership.MemberList
-			err := withClient(cmd.Context(), *kubeconfig, func(ctx context.Context, c *client.Client) error {
-				return c.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &l)
-			})
+			c, _, err := connectAll(cmd.Context(), *kubeconfig) // during an outage, no server may hold the virtual IP
 			if err != nil {
+				return err
+			}
+			defer c.Close()
+			var l membership.MemberList
+			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: join.PathMembers}, &l); err != nil {
 				return err
 			}
 			if output == "json" {

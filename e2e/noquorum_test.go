@@ -1,9 +1,12 @@
 package e2e
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -41,8 +44,28 @@ func TestCommandsWithoutAQuorum(t *testing.T) {
 	runQuickly(noLeader, programs.Kubectl, "create", "configmap", "refused")
 	runQuickly(noLeader, programs.Kubectl, "apply", "-f", programs.Examples+"/whoami.yaml")
 	runQuickly(noLeader, programs.Holt, "why", "deployment/whoami")
+	runQuickly(noLeader, programs.Holt, "kubeconfig", "--user", "ada", "--role", "view", "--file", t.TempDir()+"/ada")
 	runQuickly("server-3", programs.Holt, "status")
 	runQuickly("kube-system", programs.Kubectl, "get", "--raw", "/api/v1/namespaces?resourceVersion=0")
+
+	// A server that starts during the outage has no state, so even kubectl's discovery fails.
+	testkit.Must(t, c.Local.KillProcess(t.Context(), "server-1"))
+	var starting sync.WaitGroup
+	defer starting.Wait()
+	starting.Go(func() { // it returns when the server is ready
+		if err := c.Local.Start(within(t, bound), "server-1"); err != nil {
+			t.Error(err)
+		}
+	})
+	testkit.Must(t, harness.Await(within(t, bound), "the server reports the outage", func(ctx context.Context) error {
+		_, err := c.At("server-1").Fetch(ctx, "/api")
+		if !strings.Contains(fmt.Sprint(err), noLeader) {
+			return fmt.Errorf("it answers %v", err)
+		}
+		return nil
+	}))
+	runQuickly(noLeader, programs.Kubectl, "get", "pods")
+	runQuickly("server-3", programs.Holt, "member", "list")
 
 	testkit.Must(t, c.Local.Start(within(t, bound), "server-2"))
 	run("created", programs.Kubectl, "create", "configmap", "accepted")

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"sync/atomic"
@@ -112,11 +113,16 @@ func (p *Pusher) get(ctx context.Context, path string) (data []byte, err error) 
 // try calls attempt with one server after the other, until it succeeds or is refused.
 func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server) error) error {
 	first, n := int(p.current.Load()), len(p.servers)
+	var cause error // what the final error reports
 	for tried := 1; ; tried++ {
 		at := (first + tried - 1) % n
 		err := attempt(p.servers[at])
 		if wrapped, ok := errors.AsType[*url.Error](err); ok {
 			err = wrapped.Err // the URL of an upload tells a user nothing
+		}
+		// What a running server has said, such as that it has no leader, explains more than a server that cannot be reached.
+		if cause == nil || !isUnreachable(err) {
+			cause = fmt.Errorf("%s: %w", p.servers[at].url, err)
 		}
 		switch {
 		case err == nil || isFinal(err):
@@ -125,12 +131,16 @@ func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case tried == rounds*n:
-			return fmt.Errorf("%s: %w\nCheck the cluster with holt status, and repeat the command. Layers that have arrived are not sent again",
-				p.servers[at].url, err)
+			return fmt.Errorf("%w\nCheck the cluster with holt status, and repeat the command. Layers that have arrived are not sent again", cause)
 		}
 		bar.Note(fmt.Sprintf("%s: %v; trying %s", p.servers[at].url, err, p.servers[(at+1)%n].url))
 		if tried%n == 0 && !sleep.For(ctx, time.Second<<(tried/n-1)) {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+func isUnreachable(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial" || errors.Is(err, context.DeadlineExceeded)
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -75,6 +76,21 @@ func TestPushGivesUpWithAdvice(t *testing.T) {
 			t.Errorf("it gives up after %s", took)
 		}
 	})
+}
+
+func TestTheLastErrorIsThatOfAServerThatAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := pusherOf(newRegistry().on("GET", refuse(503, "UNAVAILABLE", "no leader")))
+		p.servers = append(p.servers, server{url: "server-2", transport: unreachable{}})
+		_, err := p.Push(t.Context(), imageOf(t, "a"), shop)
+		wantError(t, err, "no leader\nCheck the cluster")
+	})
+}
+
+type unreachable struct{}
+
+func (unreachable) RoundTrip(*http.Request) (*http.Response, error) {
+	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("no route to host")}
 }
 
 func TestSlowUplinkIsNotAStall(t *testing.T) {

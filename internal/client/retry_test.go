@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -65,6 +67,19 @@ func TestAStoppedClusterIsReportedAtOnce(t *testing.T) {
 	_, err := newCluster(t).patientClient(t, time.Hour, dead(t), dead(t)).Fetch(t.Context(), "/")
 	if !strings.Contains(fmt.Sprint(err), "refused") {
 		t.Errorf("got %v, want a refused connection", err)
+	}
+}
+
+func TestAServerThatExplainsAnOutageEndsTheRounds(t *testing.T) {
+	cluster := newCluster(t)
+	var calls atomic.Int32
+	survivor := cluster.serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		calls.Add(1)
+		status(w, http.StatusServiceUnavailable, "ServiceUnavailable")
+	})
+	_, err := cluster.patientClient(t, 30*time.Second, survivor.URL, dead(t)).Fetch(t.Context(), "/")
+	if !apierrors.IsServiceUnavailable(err) || calls.Load() != 1 {
+		t.Errorf("got %v after %d calls, want the first answer", err, calls.Load())
 	}
 }
 

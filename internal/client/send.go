@@ -75,6 +75,7 @@ func (c *Client) send(ctx context.Context, r Request, consume func(io.Reader) er
 func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, prospect, error) {
 	var errs error
 	outlook := hopeless
+	anyAnswered := false
 	servers := c.order()
 	for i, server := range servers {
 		resp, sent, err := c.sendTo(ctx, server, call)
@@ -102,9 +103,14 @@ func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, pro
 		if ctx.Err() != nil || outcomeUnknown {
 			return nil, hopeless, errs
 		}
-		if !answered {
+		if answered {
+			anyAnswered = true
+		} else {
 			outlook = max(outlook, c.prospectAfter(err, sent))
 		}
+	}
+	if anyAnswered { // that server has already waited for a leader, and more rounds would only delay its explanation
+		return nil, hopeless, errs
 	}
 	return nil, outlook, errs
 }

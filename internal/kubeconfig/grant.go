@@ -32,8 +32,12 @@ func (g Grant) Validate() error {
 // Bind gives the role to the user, and returns the binding as KIND/NAME. It may be repeated.
 func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string, error) {
 	// The API accepts a binding of a role that does not exist.
-	if err := c.Get(ctx, rbacv1.SchemeGroupVersion.WithResource("clusterroles"), "", g.Role, &rbacv1.ClusterRole{}); apierrors.IsNotFound(err) {
+	err := c.Get(ctx, rbacv1.SchemeGroupVersion.WithResource("clusterroles"), "", g.Role, &rbacv1.ClusterRole{})
+	if apierrors.IsNotFound(err) {
 		return "", fmt.Errorf("%w: choose cluster-admin, admin, edit, view, or another role of kubectl get clusterroles", err)
+	}
+	if err != nil && !apierrors.IsForbidden(err) { // a user may be allowed to bind a role without being allowed to read it
+		return "", err
 	}
 	kind := "rolebinding"
 	if g.Namespace == "" {
@@ -43,7 +47,7 @@ func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string,
 	name := "holt-kubeconfig:" + strings.ReplaceAll(url.PathEscape(user), "%", "_") + ":" + g.Role
 	role := rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: g.Role}
 	subject := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}
-	err := c.Create(ctx, bindings, &rbacv1.RoleBinding{
+	err = c.Create(ctx, bindings, &rbacv1.RoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Namespace: g.Namespace, Name: name}, RoleRef: role, Subjects: []rbacv1.Subject{subject},
 	})
 	switch {

@@ -37,7 +37,7 @@ func (s Start) behind(ctx context.Context, wait time.Duration) error {
 		err = s.CaughtUp(ctx)
 	}
 	if isOutage(err) {
-		return &apierrors.StatusError{ErrStatus: outageStatus(err)}
+		return err
 	}
 	if err != nil {
 		return &apierrors.StatusError{ErrStatus: unavailable(err.Error())}
@@ -76,6 +76,9 @@ func (s *Server) early(r *http.Request) bool {
 func refuseEarly(out *responder, w http.ResponseWriter, r *http.Request, err error) {
 	if r.Header.Get(headerUser) != "" {
 		w.Header().Set(headerUndone, undoneNotLeader)
+	}
+	if isOutage(err) { // kubectl hides the message of a failed discovery, but it prints warnings
+		w.Header().Add("Warning", warning(err.Error()))
 	}
 	out.fail(w, r, err)
 }
