@@ -19,6 +19,8 @@ import (
 // must be made so: call Cleanup.
 var ErrGone = errors.New("no shim lives here")
 
+var errBrokeOff = errors.New("broke off")
+
 // dialTimeout bounds connecting, which a living shim answers at once.
 const dialTimeout = 5 * time.Second
 
@@ -106,6 +108,10 @@ func (s *Shim) Remove(ctx context.Context, id string) error {
 // State is what the shim knows now.
 func (s *Shim) State(ctx context.Context) (protocol.State, error) {
 	response, err := s.call(ctx, protocol.Request{Op: protocol.OpState})
+	if errors.Is(err, errBrokeOff) {
+		// The socket of a dying shim can still take a connection, which the kernel then resets. Now it is closed.
+		response, err = s.call(ctx, protocol.Request{Op: protocol.OpState})
+	}
 	if err != nil {
 		return protocol.State{}, err
 	}
@@ -238,5 +244,5 @@ func (s *Shim) explain(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("shim in %s: %w", s.dir, context.Cause(ctx))
 	}
-	return fmt.Errorf("shim in %s broke off: %w", s.dir, err)
+	return fmt.Errorf("shim in %s %w: %w", s.dir, errBrokeOff, err)
 }

@@ -73,6 +73,25 @@ func TestAnExitIsOnTheDiskWhenItIsTold(t *testing.T) {
 	}
 }
 
+// The kernel closes the files of a killed process one after the other, so its socket can still take a connection for a moment.
+func TestAShimThatDiesDuringAttachIsGone(t *testing.T) {
+	dir := t.TempDir()
+	socket, err := net.Listen("unix", filepath.Join(dir, protocol.SocketName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		conn, err := socket.Accept()
+		socket.Close()
+		if err == nil {
+			conn.Close()
+		}
+	}()
+	if _, err := client.Attach(timeout(t), dir, nil); !errors.Is(err, client.ErrGone) {
+		t.Errorf("got %v, want ErrGone", err)
+	}
+}
+
 func TestAKilledShimTakesItsContainersAlong(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
