@@ -66,6 +66,7 @@ func TestCommandsWithoutAQuorum(t *testing.T) {
 	}))
 	runQuickly(noLeader, programs.Kubectl, "get", "pods")
 	runQuickly("server-3", programs.Holt, "member", "list")
+	runQuickly("nodes and workloads were not checked", programs.Holt, "status")
 
 	testkit.Must(t, c.Local.Start(within(t, bound), "server-2"))
 	run("created", programs.Kubectl, "create", "configmap", "accepted")

@@ -17,7 +17,6 @@ const (
 )
 
 func checkNodes(r *Report, in Input) {
-	r.Requested, r.NodeVersions = map[string]int{}, map[string]int{}
 	var load diagnosis.Load
 	for o := range objects(in.View, "nodes") {
 		n := o.Value.(*corev1.Node)

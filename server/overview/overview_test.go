@@ -173,6 +173,13 @@ func TestProblemsOfServers(t *testing.T) {
 		"warning cluster: the servers run different versions: v1 (2), v2 (1)", "warning server/s3: the scheduled backup failed: disk full")
 }
 
+func TestAStartingServerDoesNotJudgeObjects(t *testing.T) {
+	in := input(controllertest.New(t))
+	wantProblems(t, in, "warning cluster: has no node")
+	in.Starting = true
+	wantProblems(t, in, "error cluster: nodes and workloads were not checked, because s1 has not caught up")
+}
+
 func TestCertificatesThatEnd(t *testing.T) {
 	c := cluster(t, secureSite)
 	c.Put(tlsSecret(t, 6*day, 3*day))

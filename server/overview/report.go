@@ -95,6 +95,8 @@ type Input struct {
 	Server, Leader string
 	Servers        []Server
 	View           fsm.View
+	// Starting means that the server has not caught up since it started. View is then empty, or as old as the last snapshot.
+	Starting bool
 	// Sites select the objects that sites use.
 	Sites     []sitefeed.Source
 	Diagnoses diagnosis.Config
@@ -108,10 +110,15 @@ type Input struct {
 // Build makes the report. Errors come first. The areas take turns, so that many problems of one area hide no other area.
 func Build(ctx context.Context, in Input) *Report {
 	in.examiner = &diagnosis.Examiner{Config: in.Diagnoses, View: in.View, Now: in.Now, Survey: true}
-	r := &Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers, Problems: []Problem{}}
-	for _, check := range []func(*Report, Input){separately(checkServers), checkNodes, checkPodRanges, checkWebhooks, checkAPIServices,
+	r := &Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers, Problems: []Problem{},
+		Requested: map[string]int{}, NodeVersions: map[string]int{}}
+	checks := []func(*Report, Input){separately(checkServers), checkNodes, checkPodRanges, checkWebhooks, checkAPIServices,
 		checkNamespaces, checkWorkloads, checkClaims, checkLoadBalancers, checkSites, checkKeptHosts, checkCertificates,
-		separately(checkBackups), checkKeys, checkDeletions} {
+		separately(checkBackups), checkKeys, checkDeletions}
+	if in.Starting {
+		checks = []func(*Report, Input){separately(checkServers), reportUnchecked, separately(checkBackups)}
+	}
+	for _, check := range checks {
 		r.listed = map[Severity]int{}
 		var cancel context.CancelFunc
 		in.ctx, cancel = context.WithTimeout(ctx, connectTimeout)
@@ -122,6 +129,13 @@ func Build(ctx context.Context, in Input) *Report {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), a.position-b.position)
 	})
 	return r
+}
+
+// reportUnchecked stands in for the checks of objects on a starting server. It is an error, so that no script takes the report for
+// that of a healthy cluster.
+func reportUnchecked(r *Report, in Input) {
+	r.add(Error, "", "cluster", "nodes and workloads were not checked, because "+in.Server+" has not caught up since it started",
+		"holt member list")
 }
 
 // Remaining returns the listed problems that only Build finds. The other problems come from package diagnosis,

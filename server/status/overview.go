@@ -31,8 +31,9 @@ func (r *Reporter) Overview(sites []sitefeed.Source, diagnoses diagnosis.Config,
 		servers := r.Servers(req.Context(), peers)
 		wg.Wait()
 		leader, _, _ := r.cfg.Raft.Leader()
+		starting := len(startProblems(r.cfg.Raft)) > 0
 		admin.WriteJSON(w, http.StatusOK, overview.Build(req.Context(), overview.Input{Server: r.cfg.Name, Leader: leader, Servers: servers,
-			View: r.cfg.Store.View(), Sites: sites, Diagnoses: diagnoses, Webhooks: webhooks, Now: time.Now()}))
+			Starting: starting, View: r.cfg.Store.View(), Sites: sites, Diagnoses: diagnoses, Webhooks: webhooks, Now: time.Now()}))
 	})
 	return mux
 }
