@@ -27,7 +27,9 @@ export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false '-toolexec
 
 # Between releases, a checkout adds the number of its commits and its hash to the name. An archive has only the name.
 RELEASE     := $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' cli/version.go)
-COMMIT      := $(if $(wildcard .git),$(shell echo "-$$(git rev-list --count HEAD)-g$$(git describe --always --dirty --exclude '*')"))
+# A line that a gate has just recorded does not count as a change, so all parts of the gate test the same binary.
+DIRTY        = $(shell git diff --quiet HEAD -- . ':!e2e/gates/passed.txt' || echo -dirty)
+COMMIT      := $(if $(wildcard .git),-$(shell git rev-list --count HEAD)-g$(shell git rev-parse --short HEAD)$(DIRTY))
 VERSION     ?= $(RELEASE)$(if $(filter %-dev,$(RELEASE)),$(COMMIT))
 KUBERNETES  := v1.37.2
 SERVERS     ?= 3
