@@ -122,7 +122,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	}
 	raw := &watchedConn{}
 	err := within(ctx, &p.connect, func(ctx context.Context) (err error) {
-		raw.Conn, err = d.connect(ctx, network, address)
+		raw.Conn, err = d.connectInAttempts(ctx, network, address)
 		return err
 	})
 	if err != nil {
@@ -137,6 +137,22 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		raw.reply = &p.reply
 	}
 	return conn, nil
+}
+
+// connectInAttempts starts over every maxConnect until ctx ends. Within one attempt, the kernel doubles the pause between its SYNs,
+// so it would reach the new holder of a virtual IP several seconds late.
+func (d *dialer) connectInAttempts(ctx context.Context, network, address string) (net.Conn, error) {
+	if d.least <= maxConnect { // the caller's timeout allows only one attempt
+		return d.connect(ctx, network, address)
+	}
+	for {
+		attempt, cancel := context.WithTimeout(ctx, maxConnect)
+		conn, err := d.connect(attempt, network, address)
+		cancel()
+		if !isTimeout(err) || ctx.Err() != nil {
+			return conn, err
+		}
+	}
 }
 
 // within runs step with the current timeout, and adapts the timeout to the result.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os/exec"
 	"slices"
@@ -110,4 +111,22 @@ func TestOwnStallDoesNotEndAHandshake(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+}
+
+// The virtual IP gets a new holder after 8.5 s. By then, the kernel would wait seconds before the next SYN of the first attempt.
+func TestAPatientDialStartsOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		moved := time.Now().Add(8500 * time.Millisecond)
+		d := &dialer{least: CommandPatience, peers: map[string]*peer{}, connect: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			if time.Now().Before(moved) {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			near, far := net.Pipe()
+			return near, far.Close()
+		}}
+		if _, err := d.dial(t.Context(), "tcp", "virtual:6443"); !errors.Is(err, errHandshake) {
+			t.Errorf("got %v, want a connection that reaches the handshake", err)
+		}
+	})
 }
