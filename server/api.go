@@ -151,6 +151,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Aggregator:       c.apiServers,
 		Extra:            own.extra,
 		Streams:          own.streams,
+		Finite:           []string{plan.Path, explain.Path},
 		Answers:          answers(users.tokens, users.bearers, users.reviews),
 		Measures:         measures(c.usage),
 		Admission:        chain,

@@ -69,6 +69,8 @@ type Config struct {
 	// Streams are like Extra, for answers without an end. They count as watches of the user.
 	// A path that ends with a slash is a prefix, and no other path may begin with it.
 	Streams map[string]func(http.ResponseWriter, *http.Request, auth.User)
+	// Finite lists the paths of Streams whose answers do end. CutOff leaves them alone, so they wait for a leader as other requests do.
+	Finite []string
 	// Answers serve the ReviewOnly kinds and subresources, by the type of the body.
 	Answers map[schema.GroupVersionKind]Answer
 	// Measures return the objects of the Computed kinds.

@@ -26,12 +26,14 @@ func (a inNodesGroup) Authenticate(r *http.Request) (auth.User, error) {
 func TestAServerWithoutALeaderSendsAgentsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const agent, watch, feed = auth.NodePrefix + "a", "/api/v1/services?watch=1", "/feed"
+		const finite = "/finite"
 		reg, cutOff := kinds.Builtin(), &api.CutOff{}
 		l := &log{store: fsm.New(reg.Schema(), 0), name: "s2"}
 		server, err := api.New(api.Config{Kinds: reg, Store: storage.New(l.store, l, 0), Leadership: l, Auth: inNodesGroup{}, Authz: &byRule{},
 			CutOff: cutOff, Streams: map[string]func(http.ResponseWriter, *http.Request, auth.User){
-				feed: func(_ http.ResponseWriter, r *http.Request, _ auth.User) { <-r.Context().Done() },
-			}})
+				feed:   func(_ http.ResponseWriter, r *http.Request, _ auth.User) { <-r.Context().Done() },
+				finite: func(_ http.ResponseWriter, r *http.Request, _ auth.User) { <-r.Context().Done() },
+			}, Finite: []string{finite}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,6 +63,7 @@ func TestAServerWithoutALeaderSendsAgentsAway(t *testing.T) {
 		open(agent, feed)
 		open(agent, "/api/v1/nodes?watch=1&view=peer")
 		open("admin", watch)
+		open(agent, finite)
 		for range 3 { // elections
 			want("", 3*time.Second)
 			want("s3", 2*time.Second)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -76,7 +77,12 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 	}
 	if stream != nil {
 		feed := &request{http: r, user: user}
-		s.watching(x, feed, func() { stream(x, feed.http, user) })
+		serve := func() { stream(x, feed.http, user) }
+		if slices.Contains(s.cfg.Finite, info.Path) {
+			s.streaming(x, feed, serve)
+		} else {
+			s.watching(x, feed, serve)
+		}
 		return
 	}
 	if !info.ResourceRequest {
