@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/bundle"
 	"github.com/holt-project/holt/server/sites/gatewayapi"
 )
@@ -27,12 +30,9 @@ A new cluster has them already. Objects that exist stay as they are. Afterwards 
 without custom resources.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := connect(cmd.Context(), kubeconfig)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			return api().Install(cmd.Context(), c, cmd.OutOrStdout())
+			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+				return api().Install(ctx, c, cmd.OutOrStdout())
+			})
 		},
 	}
 	kubeconfigFlag(cmd, &kubeconfig)

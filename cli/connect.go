@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -27,11 +29,6 @@ func kubeconfigFlag(cmd *cobra.Command, paths *string) {
 	cmd.Flags().StringVar(paths, "kubeconfig", defaultKubeconfig(), "kubeconfig with the cluster and your credentials")
 }
 
-// connect returns a client of the server that the kubeconfig's current context names.
-func connect(ctx context.Context, paths string) (*client.Client, error) {
-	return kubeconfig.Connect(ctx, paths, "holt/"+version)
-}
-
 // connectAll returns a client of all the cluster's servers in the kubeconfig, and the current context's namespace.
 func connectAll(ctx context.Context, paths string) (c *client.Client, namespace string, err error) {
 	current, err := kubeconfig.Load(paths)
@@ -42,12 +39,18 @@ func connectAll(ctx context.Context, paths string) (c *client.Client, namespace 
 	return c, current.Namespace, err
 }
 
-// withClient calls do with the client of connect.
+// withClient calls do with a client of only the server that the current context names. It is for commands that must not reach another
+// cluster with the same CA, such as a restored copy, and for those that ask one particular server.
 func withClient(ctx context.Context, paths string, do func(context.Context, *client.Client) error) error {
-	c, err := connect(ctx, paths)
+	c, err := kubeconfig.Connect(ctx, paths, "holt/"+version)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	return do(ctx, c)
+	err = do(ctx, c)
+	if errors.Is(err, client.ErrNoAnswer) {
+		return fmt.Errorf("%w\nThis command uses only the current context's address. Run holt status, which also tries the kubeconfig's other "+
+			"addresses, or switch with holt kubectl config use-context NAME", err)
+	}
+	return err
 }

@@ -83,6 +83,9 @@ func (o deployOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer o.API.Close()
+	if err := o.API.RequireLeader(cmd.Context()); err != nil {
+		return err
+	}
 	o.Namespace, o.Diagnose = cmp.Or(o.Namespace, "default"), fetchDiagnosis
 	if cmd.Flags().Changed("kubeconfig") {
 		o.Kubeconfig = o.kubeconfig

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -47,12 +48,7 @@ func keysCommand(use, short string, run func(*cobra.Command, *client.Client, []s
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.ExactArgs(strings.Count(use, " ")),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := connect(cmd.Context(), kubeconfig)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			return run(cmd, c, args)
+			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error { return run(cmd, c, args) })
 		},
 	}
 	cmd.Flags().StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")

@@ -63,6 +63,9 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 		return err
 	}
 	defer c.Close()
+	if err := c.RequireLeader(ctx); err != nil {
+		return err
+	}
 	pusher := push.New(c, stderr)
 	if _, err := pusher.Platforms(ctx); err != nil {
 		return err

@@ -215,7 +215,10 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 			if err != nil {
 				return err
 			}
-			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
+			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+				if err := c.RequireLeader(ctx); err != nil {
+					return err
+				}
 				var a backup.Answer
 				bar := progress.New(cmd.ErrOrStderr())
 				err := backup.Fetch(cmd.Context(), store, args[0], bar.Show, func(path string) (err error) {

@@ -47,17 +47,14 @@ The token admits nodes of its role until it expires, or until holt token revoke.
 			if ttl < 0 {
 				return fmt.Errorf("--ttl %s: it must not be negative; 0 is for ever", ttl)
 			}
-			c, err := connect(cmd.Context(), kubeconfig)
-			if err != nil {
+			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+				t, err := createToken(ctx, c, role, ttl)
+				if err != nil {
+					return err
+				}
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), t)
 				return err
-			}
-			defer c.Close()
-			t, err := createToken(cmd.Context(), c, role, ttl)
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), t)
-			return err
+			})
 		},
 	}
 	f := cmd.Flags()
@@ -95,12 +92,11 @@ func newTokenList() *cobra.Command {
 			if output != "" && output != "json" {
 				return fmt.Errorf("--output %q: it is json, or left out", output)
 			}
-			c, err := connect(cmd.Context(), kubeconfig)
-			if err != nil {
+			var tokens []membership.TokenInfo
+			err := withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) (err error) {
+				tokens, err = membership.ListTokens(ctx, c)
 				return err
-			}
-			defer c.Close()
-			tokens, err := membership.ListTokens(cmd.Context(), c)
+			})
 			if err != nil {
 				return err
 			}
@@ -128,17 +124,14 @@ func newTokenRevoke() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "revoke ID|TOKEN", Short: "Revoke a join token; machines that have joined with it stay", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := connect(cmd.Context(), kubeconfig)
-			if err != nil {
+			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+				id, err := membership.RevokeToken(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "token %s is revoked\n", id)
 				return err
-			}
-			defer c.Close()
-			id, err := membership.RevokeToken(cmd.Context(), c, args[0])
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "token %s is revoked\n", id)
-			return err
+			})
 		},
 	}
 	cmd.Flags().StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")

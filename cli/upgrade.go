@@ -43,6 +43,9 @@ If a server has public keys of minisign in /etc/holt/upgrade.pub, the binary nee
 				return err
 			}
 			defer c.Close()
+			if err := c.RequireLeader(cmd.Context()); err != nil {
+				return err
+			}
 			return rollout.Run(cmd.Context(), c, o, cmd.OutOrStdout())
 		},
 	}

@@ -36,6 +36,8 @@ func TestCommandsWithoutAQuorum(t *testing.T) {
 			t.Errorf("%s took %s, want at most %s", args, took, promised)
 		}
 	}
+	backup := t.TempDir() + "/backup"
+	run("objects at revision", programs.Holt, "snapshot", "save", backup)
 	testkit.Must(t, c.Local.Kill(t.Context(), "server-2"))
 	testkit.Must(t, c.Local.Kill(t.Context(), "server-3"))
 
@@ -45,6 +47,12 @@ func TestCommandsWithoutAQuorum(t *testing.T) {
 	runQuickly(noLeader, programs.Kubectl, "apply", "-f", programs.Examples+"/whoami.yaml")
 	runQuickly(noLeader, programs.Holt, "why", "deployment/whoami")
 	runQuickly(noLeader, programs.Holt, "kubeconfig", "--user", "ada", "--role", "view", "--file", t.TempDir()+"/ada")
+	// Once they are under way, these commands keep trying through an outage.
+	runQuickly(noLeader, programs.Holt, "deploy", programs.Examples+"/whoami.yaml", "--yes")
+	runQuickly(noLeader, programs.Holt, "push", programs.Images+"/whoami.tar")
+	runQuickly(noLeader, programs.Holt, "snapshot", "restore", backup, "--yes")
+	runQuickly(noLeader, programs.Holt, "rotate", "all")
+	runQuickly(noLeader, programs.Holt, "upgrade", "--to", programs.Holt)
 	runQuickly("server-3", programs.Holt, "status")
 	runQuickly("kube-system", programs.Kubectl, "get", "--raw", "/api/v1/namespaces?resourceVersion=0")
 

@@ -15,6 +15,7 @@ import (
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
@@ -108,6 +109,7 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 		join.PathMembers:    newMembers(m, cfg.Log),
 		join.PathStatus:     membership.Status(reporter.Own),
 		overview.Path:       reporter.Overview(site.FeedSources(), diagnoses, c.services, m.servers()),
+		client.PathLeader:   status.Leader(m.state().Linearize),
 		keyring.PathKeys:    m.keyring.Handler(),
 		api.PathWhy:         explain.Pods(m.state()),
 		api.PathWhyIngress:  explain.Ingresses(m.state(), diagnoses),

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"sync/atomic"
@@ -121,7 +120,7 @@ func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server
 			err = wrapped.Err // the URL of an upload tells a user nothing
 		}
 		// What a running server has said, such as that it has no leader, explains more than a server that cannot be reached.
-		if cause == nil || !isUnreachable(err) {
+		if cause == nil || !client.IsUnreachable(err) {
 			cause = fmt.Errorf("%s: %w", p.servers[at].url, err)
 		}
 		switch {
@@ -138,9 +137,4 @@ func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server
 			return context.Cause(ctx)
 		}
 	}
-}
-
-func isUnreachable(err error) bool {
-	failed, ok := errors.AsType[*net.OpError](err)
-	return ok && failed.Op == "dial" || errors.Is(err, context.DeadlineExceeded)
 }

@@ -60,6 +60,9 @@ func Run(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	defer func() { r.api.Close() }() // r.api changes with the kubeconfig
+	if err := r.api.RequireLeader(ctx); err != nil {
+		return err
+	}
 	status, err := r.ask(ctx, nil)
 	state := status.State
 	switch {

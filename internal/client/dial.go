@@ -196,6 +196,12 @@ func isTimeout(err error) bool {
 	return errors.As(err, &e) && e.Timeout()
 }
 
+// IsUnreachable reports whether a connection could not be made, or the other side stayed silent.
+func IsUnreachable(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial" || errors.Is(err, context.DeadlineExceeded)
+}
+
 var errHandshake = errors.New("TLS handshake")
 
 // isBrokenConnection reports whether the other side has closed or reset the connection.

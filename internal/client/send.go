@@ -22,6 +22,14 @@ import (
 // roundPause separates two rounds through all servers.
 const roundPause = 200 * time.Millisecond
 
+// ErrNoAnswer matches the error of a request that no server has answered, because they were unreachable or silent.
+var ErrNoAnswer = errors.New("no server has answered")
+
+// unanswered keeps the message of its error, which is more specific than that of ErrNoAnswer.
+type unanswered struct{ error }
+
+func (u unanswered) Unwrap() []error { return []error{u.error, ErrNoAnswer} }
+
 // call is a request with all that is needed to send it more than once.
 type call struct {
 	Request
@@ -73,9 +81,8 @@ func (c *Client) send(ctx context.Context, r Request, consume func(io.Reader) er
 
 // sendToEach tries each server once.
 func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, prospect, error) {
-	var errs error
+	var answers, failures error // the answers explain more, so the error begins with them
 	outlook := hopeless
-	anyAnswered := false
 	servers := c.order()
 	for i, server := range servers {
 		resp, sent, err := c.sendTo(ctx, server, call)
@@ -94,25 +101,36 @@ func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, pro
 		if outcomeUnknown {
 			err = fmt.Errorf("%w; the server may have made the change, so check before you try again", err)
 		}
-		errs = errors.Join(errs, err)
+		if answered {
+			answers = errors.Join(answers, c.saidBy(server, err))
+		} else {
+			failures = errors.Join(failures, err)
+			outlook = max(outlook, c.prospectAfter(err, sent))
+		}
 		// A server that has used up the caller's deadline without a connection is left too, because the timeout of
 		// the dial may have grown beyond that deadline.
 		if ctx.Err() == nil || !sent && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			c.failed(server, servers[(i+1)%len(servers)])
 		}
 		if ctx.Err() != nil || outcomeUnknown {
-			return nil, hopeless, errs
-		}
-		if answered {
-			anyAnswered = true
-		} else {
-			outlook = max(outlook, c.prospectAfter(err, sent))
+			return nil, hopeless, errors.Join(answers, failures)
 		}
 	}
-	if anyAnswered { // that server has already waited for a leader, and more rounds would only delay its explanation
-		return nil, hopeless, errs
+	if answers != nil { // that server has already waited for a leader, and more rounds would only delay its explanation
+		return nil, hopeless, errors.Join(answers, failures)
 	}
-	return nil, outlook, errs
+	if IsUnreachable(failures) {
+		return nil, outlook, unanswered{failures}
+	}
+	return nil, outlook, failures
+}
+
+// saidBy names the server of an answer, if the client has several. The errors of a connection name it already.
+func (c *Client) saidBy(server string, answer error) error {
+	if len(c.Servers()) == 1 {
+		return answer
+	}
+	return fmt.Errorf("%s: %w", server, answer)
 }
 
 // prospectAfter judges an attempt that got no complete answer.

@@ -53,7 +53,8 @@ func (e Errors) Write(w http.ResponseWriter, err error) {
 	for _, known := range slices.Concat(e, commonErrors) {
 		if errors.Is(err, known.Err) {
 			message := err.Error()
-			if known.Advice != "" {
+			_, isOutage := errors.AsType[*consensus.OutageError](err) // it has its own advice
+			if known.Advice != "" && !isOutage {
 				message += ": " + known.Advice
 			}
 			WriteStatus(w, known.Code, message)

@@ -86,10 +86,10 @@ func asksForProtected(a Attributes) bool {
 // often has, does not open them.
 const ownPaths = "/holt/"
 
-// authorizesItself reports whether the path's handler authorizes each object. Such a path is open to every known user.
+// authorizesItself reports whether the path's handler authorizes each object, or shows none. Such a path is open to every known user.
 func authorizesItself(verb, path string) bool {
 	return path == "/holt/v1/plan" && verb == "post" || strings.HasPrefix(path, "/holt/v1/console/") || strings.HasPrefix(path, images.Path) ||
-		verb == "get" && (path == "/holt/v1/diagnosis" || strings.HasPrefix(path, "/holt/v1/history/"))
+		verb == "get" && (path == "/holt/v1/diagnosis" || path == "/holt/v1/leader" || strings.HasPrefix(path, "/holt/v1/history/"))
 }
 
 // public paths are open to everybody, with or without a certificate: joining is guarded by its token.

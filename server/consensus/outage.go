@@ -25,7 +25,7 @@ type OutageError struct{ Duration time.Duration }
 
 func (e *OutageError) Error() string {
 	return fmt.Sprintf("this server has had no leader for %s, so it probably cannot reach a quorum of the servers; "+
-		"run holt status to see which of them are down", e.Duration.Round(time.Second))
+		"holt status shows an administrator which of them are down", e.Duration.Round(time.Second))
 }
 
 // Is makes errors.Is(err, ErrNoQuorum) true.

@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -16,11 +17,14 @@ import (
 func startProblems(raft *consensus.Server) []overview.OwnProblem {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := raft.CaughtUp(now); err != nil {
-		return []overview.OwnProblem{{Severity: overview.Warning, Reason: "serves no clients: " + err.Error(),
-			Command: "holt member list"}}
+	err := raft.CaughtUp(now)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if errors.Is(err, consensus.ErrNoQuorum) { // the full message would send the reader of holt status to holt status
+		err = fmt.Errorf("%w: it waits for a leader", consensus.ErrCatchingUp)
+	}
+	return []overview.OwnProblem{{Severity: overview.Warning, Reason: "serves no clients: " + err.Error(), Command: "holt member list"}}
 }
 
 // virtualIPProblems names a machine that answers for the virtual IP while this server holds it.

@@ -1,0 +1,59 @@
+package client_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/internal/client"
+)
+
+func answering(code int, status string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(code)
+		fmt.Fprintf(w, `{"kind": "Status", "apiVersion": "v1", %s}`, status)
+	}
+}
+
+func TestRequireLeader(t *testing.T) {
+	outage := answering(http.StatusServiceUnavailable, `"message": "no leader"`)
+	starting := answering(http.StatusServiceUnavailable, `"message": "starting", "details": {"retryAfterSeconds": 1}`)
+	older := answering(http.StatusForbidden, `"message": "forbidden"`)
+	healthy := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }
+	for name, c := range map[string]struct {
+		servers []http.HandlerFunc
+		want    string
+	}{
+		"an outage":                {[]http.HandlerFunc{outage}, "no leader"},
+		"a server that is cut off": {[]http.HandlerFunc{outage, healthy}, "<nil>"},
+		"a starting server":        {[]http.HandlerFunc{starting}, "<nil>"},
+		"an older server":          {[]http.HandlerFunc{older}, "<nil>"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster := newCluster(t)
+			var urls []string
+			for _, handler := range c.servers {
+				urls = append(urls, cluster.serve(t, handler).URL)
+			}
+			if err := cluster.patientClient(t, time.Minute, urls...).RequireLeader(t.Context()); fmt.Sprint(err) != c.want {
+				t.Errorf("got %v, want %s", err, c.want)
+			}
+		})
+	}
+}
+
+func TestAnErrorBeginsWithWhatAServerHasSaid(t *testing.T) {
+	cluster := newCluster(t)
+	survivor := cluster.serve(t, answering(http.StatusServiceUnavailable, `"message": "no leader"`))
+	_, err := cluster.patientClient(t, time.Minute, dead(t), survivor.URL).Fetch(t.Context(), "/")
+	if want := survivor.URL + ": no leader\n"; !strings.HasPrefix(fmt.Sprint(err), want) || errors.Is(err, client.ErrNoAnswer) {
+		t.Errorf("got %v, want an error that begins with %q", err, want)
+	}
+	_, err = cluster.patientClient(t, time.Minute, dead(t)).Fetch(t.Context(), "/")
+	if !errors.Is(err, client.ErrNoAnswer) {
+		t.Errorf("got %v, want ErrNoAnswer", err)
+	}
+}
