@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,13 +24,24 @@ func TestRequireLeader(t *testing.T) {
 	starting := answering(http.StatusServiceUnavailable, `"message": "starting", "details": {"retryAfterSeconds": 1}`)
 	older := answering(http.StatusForbidden, `"message": "forbidden"`)
 	healthy := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }
+	afterStarting := func(then http.HandlerFunc) http.HandlerFunc {
+		var calls atomic.Int32
+		return func(w http.ResponseWriter, r *http.Request) {
+			if calls.Add(1) <= 2 {
+				starting(w, r)
+			} else {
+				then(w, r)
+			}
+		}
+	}
 	for name, c := range map[string]struct {
 		servers []http.HandlerFunc
 		want    string
 	}{
 		"an outage":                {[]http.HandlerFunc{outage}, "no leader"},
 		"a server that is cut off": {[]http.HandlerFunc{outage, healthy}, "<nil>"},
-		"a starting server":        {[]http.HandlerFunc{starting}, "<nil>"},
+		"a starting server":        {[]http.HandlerFunc{afterStarting(healthy)}, "<nil>"},
+		"a start during an outage": {[]http.HandlerFunc{afterStarting(outage)}, "no leader"},
 		"an older server":          {[]http.HandlerFunc{older}, "<nil>"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -55,5 +67,16 @@ func TestAnErrorBeginsWithWhatAServerHasSaid(t *testing.T) {
 	_, err = cluster.patientClient(t, time.Minute, dead(t)).Fetch(t.Context(), "/")
 	if !errors.Is(err, client.ErrNoAnswer) {
 		t.Errorf("got %v, want ErrNoAnswer", err)
+	}
+}
+
+func TestTheErrorOfAJoinRouteIsNotShownAsJSON(t *testing.T) {
+	cluster := newCluster(t)
+	server := cluster.serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"error": "still starting"}`, http.StatusServiceUnavailable)
+	})
+	_, err := cluster.patientClient(t, time.Minute, server.URL).Fetch(t.Context(), "/")
+	if want := "503 Service Unavailable: still starting"; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }

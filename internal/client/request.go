@@ -109,8 +109,13 @@ func statusError(resp *http.Response) error {
 		s.Code = int32(resp.StatusCode) // what was said, whatever is written in it
 		return apierrors.FromObject(&s)
 	}
+	reason := strings.TrimSpace(string(data))
+	var ofJoinRoute struct{ Error string }
+	if json.Unmarshal(data, &ofJoinRoute) == nil && ofJoinRoute.Error != "" {
+		reason = ofJoinRoute.Error
+	}
 	return &apierrors.StatusError{ErrStatus: metav1.Status{
 		Status: metav1.StatusFailure, Code: int32(resp.StatusCode),
-		Message: fmt.Sprintf("%s: %s", resp.Status, strings.TrimSpace(string(data))),
+		Message: fmt.Sprintf("%s: %s", resp.Status, reason),
 	}}
 }

@@ -30,6 +30,15 @@ type unanswered struct{ error }
 
 func (u unanswered) Unwrap() []error { return []error{u.error, ErrNoAnswer} }
 
+// UnknownOutcomeError is the error of a write that a server may have received, and has not answered.
+type UnknownOutcomeError struct{ Err error }
+
+func (e *UnknownOutcomeError) Error() string {
+	return e.Err.Error() + "; the server may have made the change, so check before you try again"
+}
+
+func (e *UnknownOutcomeError) Unwrap() error { return e.Err }
+
 // call is a request with all that is needed to send it more than once.
 type call struct {
 	Request
@@ -99,7 +108,7 @@ func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, pro
 		}
 		outcomeUnknown := sent && !answered && !call.safeToRepeat()
 		if outcomeUnknown {
-			err = fmt.Errorf("%w; the server may have made the change, so check before you try again", err)
+			err = &UnknownOutcomeError{err}
 		}
 		if answered {
 			answers = errors.Join(answers, c.saidBy(server, err))

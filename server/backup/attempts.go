@@ -39,6 +39,9 @@ func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (
 		if !again {
 			return nil, err
 		}
+		if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
+			err = unknown.Err // the server did not get the whole backup, so the outcome is known after all
+		}
 		if c.Repeating != nil {
 			c.Repeating(err)
 		}
@@ -71,9 +74,8 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 
 // repeatable reports whether the request with this body is repeated after err, and after which pause.
 func (b *trackedBody) repeatable(err error, repeated bool) (pause time.Duration, again bool) {
-	if all, ok := err.(interface{ Unwrap() []error }); ok {
-		errs := all.Unwrap()
-		err = errs[len(errs)-1]
+	if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
+		err = unknown // what earlier servers have answered says nothing about this one
 	}
 	var answer apierrors.APIStatus
 	switch {

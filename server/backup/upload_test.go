@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -51,7 +52,12 @@ func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := backup.NewClient(api)
-		c.Repeating = func(error) { told.Add(1) }
+		c.Repeating = func(cause error) {
+			told.Add(1)
+			if strings.Contains(cause.Error(), "may have made the change") {
+				t.Errorf("the restore begins again after %v", cause)
+			}
+		}
 		_, err = c.Restore(t.Context(), path, encryption.Ring{})
 		if int(asked.Load()) != len(answers) || int(told.Load()) < len(answers)-1 || (err == nil) != slices.Contains(answers, 200) {
 			t.Errorf("with the answers %v: %d requests, %d notices, %v", answers, asked.Load(), told.Load(), err)

@@ -27,8 +27,8 @@ const (
 	Next, Old = "next.", "old."
 )
 
-// ErrNoCluster says that the Secret is not in the store yet, because the cluster is being created.
-var ErrNoCluster = errors.New("the cluster is not ready yet")
+// ErrNoCluster says that the Secret is not in the store yet, because the cluster is being created or the server has not caught up.
+var ErrNoCluster = errors.New("this server is still starting; if that lasts, holt status shows why")
 
 // Cluster is the content of the Secret.
 type Cluster struct {
