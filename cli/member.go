@@ -58,7 +58,7 @@ be asked, also while there is no leader; then the list is what that server knows
 				return enc.Encode(l)
 			}
 			if l.Leader == "" {
-				_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "no server leads: the list is what the asked server knows")
+				_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "The server that answered has no leader, so the list shows only what it can reach.")
 			}
 			return printMembers(cmd.OutOrStdout(), l)
 		},

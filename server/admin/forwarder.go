@@ -64,8 +64,8 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 			return
 		}
 		if f.LeaderOverdue(began) != nil || !sleep.For(r.Context(), retryPause) {
-			WriteStatus(w, http.StatusServiceUnavailable, fmt.Sprintf("no server leads the cluster (%v): "+
-				"start servers until a majority runs; if their disks are lost, see holt server recover --help", err))
+			WriteStatus(w, http.StatusServiceUnavailable, fmt.Sprintf("this server has no leader (%v), so it probably cannot "+
+				"reach a quorum of the servers; holt status shows which of them are down", err))
 			return
 		}
 	}

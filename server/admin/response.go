@@ -23,7 +23,7 @@ type Errors []struct {
 // commonErrors applies after a handler's own table. 503 promises that nothing has changed.
 var commonErrors = Errors{
 	{consensus.ErrUnknownOutcome, http.StatusGatewayTimeout, "check whether it has taken effect before you repeat it"},
-	{consensus.ErrNoQuorum, http.StatusServiceUnavailable, "start servers until a majority runs"},
+	{consensus.ErrNoQuorum, http.StatusServiceUnavailable, "start or reconnect the servers that holt status shows as down"},
 	{consensus.ErrClosed, http.StatusServiceUnavailable, "ask another server"},
 	{consensus.ErrOverloaded, http.StatusServiceUnavailable, "try again later"},
 	{consensus.ErrUnsupportedResource, http.StatusConflict, ""},

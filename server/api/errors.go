@@ -85,7 +85,7 @@ func statusOf(err error) metav1.Status {
 	case isOutage(err):
 		return outageStatus(err)
 	case isNotLeader(err):
-		return unavailable("no server leads the cluster at present")
+		return unavailable("this server has no leader at present")
 	case isNoQuorum(err):
 		return unavailable("too few servers of the cluster are reachable: " + err.Error())
 	case isOverloaded(err):

@@ -55,8 +55,8 @@ func checkServers(r *Report, in Input) {
 		}
 	}
 	if majority := voters.Total/2 + 1; in.Leader == "" && voters.Healthy < majority {
-		r.add(Error, "", "cluster", fmt.Sprintf("no leader: %d of %d voters answer, and %d must; start or reconnect the others",
-			voters.Healthy, voters.Total, majority), "holt server recover --help   # only if their disks are lost")
+		r.add(Error, "", "cluster", fmt.Sprintf("no leader: %d of %d voters answer %s, and it needs %d; start or reconnect the others",
+			voters.Healthy, voters.Total, in.Server, majority), "holt server recover --help   # only if their disks are lost")
 	} else if in.Leader == "" {
 		r.add(Error, "", "cluster", "no leader: a majority answers, and the election has not ended", "holt member list")
 	}
