@@ -4,4 +4,4 @@ gates: ## the commit at which each gate last passed
 	@go run ./e2e/gates show
 
 gate: ## run GATE=vm-install, or one of its parts, and record each pass; without GATE, the one that has waited longest
-	go run ./e2e/gates run $(GATE)
+	go run ./e2e/gates $(if $(RECORD),-record '$(RECORD)') run $(GATE)

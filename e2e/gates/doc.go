@@ -5,6 +5,7 @@
 //	gates run [NAME]   run a gate, or all parts of one; without a name, the gate that has waited longest
 //
 // list.txt defines each gate as a name and arguments for make. passed.txt has a line for each gate that has passed.
+// With -record FILE before the command, a gate that runs in a second clone writes to the passed.txt of the first.
 //
 // A line stands for one whole run at one commit. So a gate starts only in a checkout without changes, it gets none of the
 // variables that select or shorten tests, and it records nothing if the checkout changes while it runs.

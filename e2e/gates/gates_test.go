@@ -44,7 +44,7 @@ func gates(t *testing.T, args ...string) string {
 
 func wantRecorded(t *testing.T, want ...string) {
 	t.Helper()
-	passes, err := readRecord()
+	passes, err := record(recordFile).read()
 	testkit.Must(t, err)
 	if got := slices.Sorted(maps.Keys(passes)); !slices.Equal(got, want) {
 		t.Errorf("the record has %q, want %q", got, want)
@@ -77,5 +77,16 @@ func TestAChangedCheckoutIsNotRecorded(t *testing.T) {
 	wantMatch(t, gates(t, "run", "commits"), `the checkout has moved`)
 	wantMatch(t, gates(t, "run", "edits"), `passed, but the checkout has uncommitted changes`)
 	wantMatch(t, gates(t, "run", "group/good"), `^the checkout has uncommitted changes:\n\?\? new.go\ncommit them`)
+	wantRecorded(t)
+}
+
+func TestAGateWritesToTheRecordOfAnotherClone(t *testing.T) {
+	newCheckout(t)
+	other := filepath.Join(t.TempDir(), "passed.txt")
+	wantMatch(t, gates(t, "-record", other, "run", "group/good"), `^open .*passed.txt: no such file`)
+
+	testkit.Must(t, os.WriteFile(other, []byte("edits 01234567 2026-01-01 3\n"), 0o644))
+	wantMatch(t, gates(t, "-record", other, "run", "group/good"), `commit `+regexp.QuoteMeta(other))
+	wantMatch(t, gates(t, "-record", other, "show"), `\ngroup/good +[0-9a-f]{8} .*\nedits +01234567 `)
 	wantRecorded(t)
 }

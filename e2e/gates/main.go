@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -27,11 +28,19 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {
+	flags := flag.NewFlagSet("gates", flag.ContinueOnError)
+	recordPath := flags.String("record", recordFile, "the file with the last pass of each gate")
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	args = flags.Args()
+	record := record(*recordPath)
+
 	gates, err := readGates()
 	if err != nil {
 		return err
 	}
-	passes, err := readRecord()
+	passes, err := record.read()
 	if err != nil {
 		return err
 	}
@@ -45,15 +54,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		}
 		return json.NewEncoder(out).Encode(names)
 	case len(args) == 1 && args[0] == "run":
-		return runGates(ctx, gates, []gate{mostOverdue(gates, passes)}, out)
+		return runGates(ctx, record, gates, []gate{mostOverdue(gates, passes)}, out)
 	case len(args) == 2 && args[0] == "run":
 		selected, err := selectGates(gates, args[1])
 		if err != nil {
 			return err
 		}
-		return runGates(ctx, gates, selected, out)
+		return runGates(ctx, record, gates, selected, out)
 	}
-	return errors.New("usage: gates show | names | run [NAME]")
+	return errors.New("usage: gates [-record FILE] show | names | run [NAME]")
 }
 
 func show(gates []gate, passes map[string]pass, out io.Writer) error {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 )
 
 const (
@@ -17,9 +18,12 @@ type pass struct {
 	minutes      int
 }
 
-// readRecord returns the passes by the name of their gate.
-func readRecord() (map[string]pass, error) {
-	lines, err := readLines(recordFile)
+// record is the path of the file with the last pass of each gate. It is recordFile, or that file in another checkout.
+type record string
+
+// read returns the passes by the name of their gate.
+func (r record) read() (map[string]pass, error) {
+	lines, err := readLines(string(r))
 	if err != nil {
 		return nil, err
 	}
@@ -28,16 +32,25 @@ func readRecord() (map[string]pass, error) {
 		var name string
 		var p pass
 		if _, err := fmt.Sscan(line, &name, &p.commit, &p.date, &p.minutes); err != nil {
-			return nil, fmt.Errorf("%s: cannot read the line %q: %w; restore the file with git", recordFile, line, err)
+			return nil, fmt.Errorf("%s: cannot read the line %q: %w; restore the file with git", r, line, err)
 		}
 		passes[name] = p
 	}
 	return passes, nil
 }
 
-// recordPass replaces the line of one gate. It drops the lines of gates that no longer exist.
-func recordPass(gates []gate, name string, latest pass) error {
-	passes, err := readRecord()
+// add replaces the line of one gate. It drops the lines of gates that no longer exist.
+func (r record) add(gates []gate, name string, latest pass) error {
+	lock, err := os.Open(string(r))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	// Gates in several clones may share one record.
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", r, err)
+	}
+	passes, err := r.read()
 	if err != nil {
 		return err
 	}
@@ -49,5 +62,5 @@ func recordPass(gates []gate, name string, latest pass) error {
 			fmt.Fprintf(&text, "%-32s %s %s %d\n", g.name, p.commit, p.date, p.minutes)
 		}
 	}
-	return os.WriteFile(recordFile, []byte(text.String()), 0o644)
+	return os.WriteFile(string(r), []byte(text.String()), 0o644)
 }

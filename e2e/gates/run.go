@@ -20,7 +20,7 @@ var inherited = regexp.MustCompile(`^(PATH|HOME|USER|LANG|TERM|TMPDIR|CC|ACCEL|M
 	`GO(ROOT|PATH|CACHE|MODCACHE|PROXY|SUMDB|NOSUMDB|TOOLCHAIN)|(?i:\w+_proxy|npm_config_\w+)|\w*SSL_\w+|\w+_CA_\w+)=`)
 
 // runGates runs each selected gate, also after one has failed.
-func runGates(ctx context.Context, all, selected []gate, out io.Writer) error {
+func runGates(ctx context.Context, record record, all, selected []gate, out io.Writer) error {
 	commit, err := cleanCommit()
 	if err != nil {
 		return fmt.Errorf("%w\ncommit them, or run the test without recording it: make %s", err, selected[0].arguments)
@@ -39,10 +39,10 @@ func runGates(ctx context.Context, all, selected []gate, out io.Writer) error {
 			failed = append(failed, g.name)
 			continue
 		}
-		if err := recordPass(all, g.name, pass{commit, time.Now().UTC().Format(time.DateOnly), minutes}); err != nil {
+		if err := record.add(all, g.name, pass{commit, time.Now().UTC().Format(time.DateOnly), minutes}); err != nil {
 			return fmt.Errorf("record the pass of %s: %w", g.name, err)
 		}
-		fmt.Fprintf(out, "==> gate %s passed at %s in %d min; commit %s\n", g.name, commit, minutes, recordFile)
+		fmt.Fprintf(out, "==> gate %s passed at %s in %d min; commit %s\n", g.name, commit, minutes, record)
 	}
 	if len(failed) > 0 {
 		return fmt.Errorf("failed: %s", strings.Join(failed, ", "))
