@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"sync/atomic"
@@ -22,6 +23,10 @@ const (
 	restorePause = 2 * time.Second
 )
 
+// checkRestore is the next step after a restore whose answer was lost.
+const checkRestore = "The cluster now has either all of the backup or none of it, so look at an object that has changed since the backup. " +
+	"Running the restore again is safe, but it also undoes any change made in between."
+
 // send uploads a backup and returns the answer. It repeats an attempt only if that has certainly changed nothing.
 func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (io.ReadCloser, error) {
 	for attempt := 1; ; attempt++ {
@@ -36,10 +41,14 @@ func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (
 			return answer, err
 		}
 		pause, again := last.repeatable(err, attempt > 1)
+		unknown, unanswered := errors.AsType[*client.UnknownOutcomeError](err)
+		if !again && unanswered {
+			return nil, fmt.Errorf("%w\n%s", err, checkRestore)
+		}
 		if !again {
 			return nil, err
 		}
-		if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
+		if unanswered {
 			err = unknown.Err // the server did not get the whole backup, so the outcome is known after all
 		}
 		if c.Repeating != nil {

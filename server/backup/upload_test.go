@@ -62,6 +62,10 @@ func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {
 		if int(asked.Load()) != len(answers) || int(told.Load()) < len(answers)-1 || (err == nil) != slices.Contains(answers, 200) {
 			t.Errorf("with the answers %v: %d requests, %d notices, %v", answers, asked.Load(), told.Load(), err)
 		}
+		saysHowToCheck := err != nil && strings.Contains(err.Error(), "either all of the backup or none")
+		if saysHowToCheck != slices.Contains(answers, brokenAfter) {
+			t.Errorf("with the answers %v, only a lost answer needs a check, but the error is %v", answers, err)
+		}
 		api.Close()
 		server.Close()
 	}
