@@ -110,7 +110,7 @@ func statusError(resp *http.Response) error {
 		return apierrors.FromObject(&s)
 	}
 	reason := strings.TrimSpace(string(data))
-	var ofJoinRoute struct{ Error string }
+	var ofJoinRoute struct{ Error string } // join.Refusal; that package imports this one
 	if json.Unmarshal(data, &ofJoinRoute) == nil && ofJoinRoute.Error != "" {
 		reason = ofJoinRoute.Error
 	}

@@ -173,6 +173,14 @@ func TestProblemsOfServers(t *testing.T) {
 		"warning cluster: the servers run different versions: v1 (2), v2 (1)", "warning server/s3: the scheduled backup failed: disk full")
 }
 
+func TestAServerWithoutALeaderSpeaksOnlyForItself(t *testing.T) {
+	in := input(cluster(t))
+	in.Leader = ""
+	in.Servers[1].Alive = false
+	in.Servers[2].Alive = false
+	wantProblems(t, in, "error cluster: no leader: 1 of 3 voters answer s1, and it needs 2;", "error server/s2:", "error server/s3:")
+}
+
 func TestAStartingServerDoesNotJudgeObjects(t *testing.T) {
 	in := input(controllertest.New(t))
 	wantProblems(t, in, "warning cluster: has no node")

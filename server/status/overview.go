@@ -31,7 +31,7 @@ func (r *Reporter) Overview(sites []sitefeed.Source, diagnoses diagnosis.Config,
 		servers := r.Servers(req.Context(), peers)
 		wg.Wait()
 		leader, _, _ := r.cfg.Raft.Leader()
-		starting := len(startProblems(r.cfg.Raft)) > 0
+		starting := stillStarting(r.cfg.Raft) != nil
 		admin.WriteJSON(w, http.StatusOK, overview.Build(req.Context(), overview.Input{Server: r.cfg.Name, Leader: leader, Servers: servers,
 			Starting: starting, View: r.cfg.Store.View(), Sites: sites, Diagnoses: diagnoses, Webhooks: webhooks, Now: time.Now()}))
 	})

@@ -13,11 +13,16 @@ import (
 	"github.com/holt-project/holt/server/virtualip"
 )
 
+// stillStarting returns the reason why a server has not caught up yet, or nil. It does not wait.
+func stillStarting(raft *consensus.Server) error {
+	expired, cancel := context.WithCancel(context.Background())
+	cancel()
+	return raft.CaughtUp(expired)
+}
+
 // startProblems reports a server that has not caught up.
 func startProblems(raft *consensus.Server) []overview.OwnProblem {
-	now, cancel := context.WithCancel(context.Background())
-	cancel()
-	err := raft.CaughtUp(now)
+	err := stillStarting(raft)
 	if err == nil {
 		return nil
 	}
