@@ -21,6 +21,8 @@ const (
 	restoreAttempts = 10
 	// restorePause is the wait for a server that cannot be reached, or that still cleans up after the previous attempt.
 	restorePause = 2 * time.Second
+	// busyWait is long enough for the leader to give up on a silent upload and to drop its pieces.
+	busyWait = stall + 3*dropTimeout
 )
 
 // checkRestore is the next step after a restore whose answer was lost.
@@ -29,35 +31,69 @@ const checkRestore = "The cluster now has either all of the backup or none of it
 
 // send uploads a backup and returns the answer. It repeats an attempt only if that has certainly changed nothing.
 func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (io.ReadCloser, error) {
-	for attempt := 1; ; attempt++ {
-		last := &trackedBody{} // of the last server that was asked; earlier servers have done nothing
-		body := func() (io.ReadCloser, error) {
-			file, err := open()
-			last = &trackedBody{Closer: file, r: bufio.NewReader(file)}
-			return last, err
-		}
-		answer, err := c.client.Stream(ctx, client.Request{Method: http.MethodPost, Path: PathRestore, Body: body, ContentType: "application/octet-stream"})
-		if err == nil || ctx.Err() != nil || attempt == restoreAttempts {
-			return answer, err
-		}
-		pause, again := last.repeatable(err, attempt > 1)
-		unknown, unanswered := errors.AsType[*client.UnknownOutcomeError](err)
-		if !again && unanswered {
-			return nil, fmt.Errorf("%w\n%s", err, checkRestore)
-		}
-		if !again {
-			return nil, err
-		}
-		if unanswered {
-			err = unknown.Err // the server did not get the whole backup, so the outcome is known after all
-		}
-		if c.Repeating != nil {
-			c.Repeating(err)
-		}
-		if !sleep.For(ctx, pause) {
-			return nil, errors.Join(ctx.Err(), err)
-		}
+	var answer io.ReadCloser
+	var last *trackedBody // of the last server that was asked; earlier servers have done nothing
+	body := func() (io.ReadCloser, error) {
+		file, err := open()
+		last = &trackedBody{Closer: file, r: bufio.NewReader(file)}
+		return last, err
 	}
+	upload := func() (err error) {
+		last = &trackedBody{}
+		answer, err = c.client.Stream(ctx, client.Request{Method: http.MethodPost, Path: PathRestore, Body: body, ContentType: "application/octet-stream"})
+		return err
+	}
+
+	err := upload()
+	for attempt := 1; err != nil && ctx.Err() == nil && attempt < restoreAttempts; attempt++ {
+		pause, again := last.repeatable(err, attempt > 1)
+		if !again {
+			break
+		}
+		c.reportRepeat(withKnownOutcome(err))
+		if !sleep.For(ctx, pause) {
+			return nil, errors.Join(ctx.Err(), withKnownOutcome(err))
+		}
+		err = c.retryWhileBusy(ctx, upload)
+	}
+	if _, unanswered := errors.AsType[*client.UnknownOutcomeError](err); !unanswered {
+		return answer, err
+	}
+	if !last.ended.Load() {
+		return nil, withKnownOutcome(err)
+	}
+	return nil, fmt.Errorf("%w\n%s", err, checkRestore)
+}
+
+// retryWhileBusy repeats an upload that the leader rejects with a conflict. If a server lost power while it was forwarding the
+// previous attempt, the leader takes that attempt for a running restore until it has been silent for a while.
+func (c *Client) retryWhileBusy(ctx context.Context, upload func() error) error {
+	deadline := time.Now().Add(busyWait)
+	err := upload()
+	if apierrors.IsConflict(err) {
+		c.reportRepeat(err)
+	}
+	for apierrors.IsConflict(err) && time.Now().Before(deadline) {
+		if !sleep.For(ctx, restorePause) {
+			return errors.Join(ctx.Err(), err)
+		}
+		err = upload()
+	}
+	return err
+}
+
+func (c *Client) reportRepeat(cause error) {
+	if c.Repeating != nil {
+		c.Repeating(cause)
+	}
+}
+
+// withKnownOutcome removes the warning that the change may have been made, for an upload that did not reach its end.
+func withKnownOutcome(err error) error {
+	if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
+		return unknown.Err
+	}
+	return err
 }
 
 // trackedBody notes how much of a backup a transport has taken. No server restores a backup without its last byte.
@@ -91,7 +127,7 @@ func (b *trackedBody) repeatable(err error, repeated bool) (pause time.Duration,
 	case apierrors.IsServiceUnavailable(err):
 		return 0, true // the server waits for a leader by itself
 	case errors.As(err, &answer):
-		return restorePause, repeated && apierrors.IsConflict(err)
+		return 0, false
 	case b.begun.Load():
 		return 0, !b.ended.Load()
 	}

@@ -183,7 +183,7 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, method string) b
 
 var handlerErrors = admin.Errors{
 	{Err: ErrTooLarge, Code: http.StatusRequestEntityTooLarge},
-	{Err: ErrInterrupted, Code: http.StatusServiceUnavailable},
+	{Err: ErrInterrupted, Code: http.StatusServiceUnavailable, Advice: "check the servers with holt status if this repeats"},
 	{Err: ErrBusy, Code: http.StatusConflict},
 	{Err: fsm.ErrNotStaged, Code: http.StatusConflict},
 	{Err: ErrNotBackup, Code: http.StatusUnprocessableEntity},

@@ -25,7 +25,7 @@ const (
 // What a restore is refused for; compare with errors.Is.
 var (
 	// ErrBusy says that another restore is under way.
-	ErrBusy = errors.New("another restore is under way: try again when it has ended")
+	ErrBusy = errors.New("the leader is still busy with an earlier restore; if that one has lost its connection, it ends within a minute")
 	// ErrOtherRanges says that the addresses in the snapshot would not be this cluster's.
 	ErrOtherRanges = errors.New("the snapshot is of a cluster with other address ranges")
 	// ErrNewer says that the snapshot may hold what this version would lose.
@@ -35,7 +35,7 @@ var (
 	// ErrTooLarge says that not all servers are known to take a backup of this size. The error names the next step.
 	ErrTooLarge = fmt.Errorf("a backup above %d MiB is restored only while all servers answer and have a version that can", fsm.MaxStaged>>20)
 	// ErrInterrupted says that a piece of the backup was not committed in time.
-	ErrInterrupted = errors.New("the restore was interrupted, and nothing has changed: try again")
+	ErrInterrupted = errors.New("the servers did not confirm a piece of the backup in time, so nothing was restored")
 )
 
 // Log is the replicated log, as its leader writes it.
@@ -87,7 +87,7 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader) (fsm.Replaced, e
 	if err == nil {
 		done, err = r.replace(ctx, fsm.Replace{ID: id, Size: size, Keep: r.keep})
 	} else if errors.Is(err, consensus.ErrUnknownOutcome) {
-		err = fmt.Errorf("%w (%v)", ErrInterrupted, err)
+		err = ErrInterrupted // whether or not that piece was committed, the state is as before
 	}
 	if err != nil {
 		_ = r.drop(context.WithoutCancel(ctx), id) // if it fails, DropAbandoned does it
