@@ -60,16 +60,36 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 			WriteStatus(w, notLeaderCode(r), err.Error())
 			return
 		case !b.rewind():
-			WriteStatus(w, http.StatusServiceUnavailable, "the leader was lost during the upload, and nothing has changed: try again")
+			WriteStatus(w, http.StatusServiceUnavailable, "the leader was lost during the upload, so nothing has changed and it is safe to try again")
 			return
 		}
 		if f.LeaderOverdue(began) != nil || !sleep.For(r.Context(), retryPause) {
-			WriteStatus(w, http.StatusServiceUnavailable, fmt.Sprintf("this server has no leader (%v), so it probably cannot "+
-				"reach a quorum of the servers; holt status shows which of them are down", err))
+			WriteStatus(w, http.StatusServiceUnavailable, noLeaderMessage(err))
 			return
 		}
 	}
 }
+
+// noLeaderMessage explains the error of a request's last attempt to reach a leader.
+func noLeaderMessage(err error) string {
+	const nextStep = "holt status shows which servers are down"
+	if unreachable, ok := errors.AsType[*unreachableLeaderError](err); ok {
+		return unreachable.Error() + "; " + nextStep
+	}
+	return "this server has no leader, so it probably cannot reach a quorum; " + nextStep
+}
+
+// unreachableLeaderError matches consensus.ErrNotLeader, because the leader has done nothing and the request can be repeated.
+type unreachableLeaderError struct {
+	address string
+	cause   error
+}
+
+func (e *unreachableLeaderError) Error() string {
+	return fmt.Sprintf("this server cannot reach its leader at %s: %v", e.address, e.cause)
+}
+
+func (e *unreachableLeaderError) Unwrap() []error { return []error{consensus.ErrNotLeader, e.cause} }
 
 // attempt writes the response, or returns an error and writes nothing.
 func (f Forwarder) attempt(w http.ResponseWriter, r *http.Request, b *body, do Action) error {
@@ -110,7 +130,7 @@ func (f Forwarder) forward(w http.ResponseWriter, r *http.Request, b *body, addr
 	case tooLarge(err):
 		return err
 	case err != nil && (!connected.Load() || b.incomplete()):
-		return fmt.Errorf("%w, and %s cannot be reached: %w", consensus.ErrNotLeader, address, err)
+		return &unreachableLeaderError{address, err}
 	case err != nil:
 		return fmt.Errorf("%w: the connection to the leader broke: %w", consensus.ErrUnknownOutcome, err)
 	case saysNotLeader(resp.StatusCode, response):

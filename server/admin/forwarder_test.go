@@ -111,6 +111,23 @@ func TestWaitsForAnElection(t *testing.T) {
 	}
 }
 
+func TestTheErrorWithoutALeaderSaysWhatTheServerKnows(t *testing.T) {
+	unreachable := roundTrip(func(*http.Request) (*http.Response, error) { return nil, io.ErrClosedPipe })
+	for address, want := range map[string]string{
+		"":        "this server has no leader, so it probably cannot reach a quorum;",
+		"s2:6443": "this server cannot reach its leader at s2:6443: " + io.ErrClosedPipe.Error(),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := Forwarder{Leader: func() (string, string, bool) { return "", address, false }, LeaderOverdue: overdue, Transport: unreachable}
+			w := httptest.NewRecorder()
+			f.OnLeader(w, httptest.NewRequest("POST", "/", nil), http.NoBody, nil, nil)
+			if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), want) {
+				t.Errorf("got %d %s, want 503 with %q", w.Code, w.Body, want)
+			}
+		})
+	}
+}
+
 func TestForwardedRequestGoesNoFurther(t *testing.T) {
 	server := &x509.Certificate{Subject: pkix.Name{CommonName: auth.ServerPrefix + "s1", Organization: []string{auth.ServersGroup}}}
 	f := Forwarder{Leader: func() (string, string, bool) { return "s2", "192.0.2.2:6443", false }}

@@ -176,6 +176,7 @@ func TestProblemsOfServers(t *testing.T) {
 func TestAServerWithoutALeaderSpeaksOnlyForItself(t *testing.T) {
 	in := input(cluster(t))
 	in.Leader = ""
+	wantProblems(t, in, "error cluster: no leader known to s1, although a majority answers; either an election is under way, or")
 	in.Servers[1].Alive = false
 	in.Servers[2].Alive = false
 	wantProblems(t, in, "error cluster: no leader: 1 of 3 voters answer s1, and it needs 2;", "error server/s2:", "error server/s3:")

@@ -58,7 +58,8 @@ func checkServers(r *Report, in Input) {
 		r.add(Error, "", "cluster", fmt.Sprintf("no leader: %d of %d voters answer %s, and it needs %d; start or reconnect the others",
 			voters.Healthy, voters.Total, in.Server, majority), "holt server recover --help   # only if their disks are lost")
 	} else if in.Leader == "" {
-		r.add(Error, "", "cluster", "no leader: a majority answers, and the election has not ended", "holt member list")
+		r.add(Error, "", "cluster", fmt.Sprintf("no leader known to %s, although a majority answers; "+
+			"either an election is under way, or the leader is too slow to stay in touch", in.Server), "holt member list")
 	}
 	for _, s := range in.Servers {
 		switch object := "server/" + s.Name; {

@@ -69,7 +69,7 @@ function Banner() {
   if (cluster.value?.hasLeader !== false) return null;
   return (
     <p class="banner" role="alert">
-      <b>The cluster has no leader.</b> This state may be old, and changes fail until most servers are back.
+      <b>This server has no leader.</b> This state may be old, and changes fail until it can reach most servers again.
     </p>
   );
 }

@@ -82,7 +82,7 @@ function Verdict() {
         machines: sorted(machines),
         problems: sorted(problems),
       })
-    : ({ tone: "error", text: "The cluster has no leader.", rest: "" } as const);
+    : ({ tone: "error", text: "This server has no leader.", rest: "" } as const);
   const facts = dotted(
     !forbidden("machines") && count(machines.value.size, "machine"),
     !forbidden("apps") && count(apps.value.size, "app"),
