@@ -62,6 +62,7 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 			to = slog.LevelWarn
 		}
 	case msg == "found temporary snapshot": // it is being written: package disk removes older ones
+	case msg == "target does not support pre-vote RPC, treating as granted": // that is how incoming.preVote grants one
 	case slices.ContainsFunc(args, isClosedHere): // such as the streams of a dropped CA
 	case level >= hclog.Error:
 		to = slog.LevelError

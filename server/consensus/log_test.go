@@ -39,3 +39,12 @@ func TestAClosedServerLogsNoErrorsOfTheLibrary(t *testing.T) {
 		t.Errorf("the log is:\n%s", &out)
 	}
 }
+
+func TestAGrantedPreVoteIsNoError(t *testing.T) {
+	var out strings.Builder
+	log := newHCLog(t.Context(), slog.New(slog.NewTextHandler(&out, nil)))
+	log.Error("target does not support pre-vote RPC, treating as granted", "target", "s2", "error", errOldServer)
+	if out.Len() > 0 {
+		t.Errorf("the log is:\n%s", &out)
+	}
+}
