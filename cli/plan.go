@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 
 	"github.com/spf13/cobra"
@@ -57,7 +58,7 @@ It fails if something would be refused, or a new pod would get no node.`,
 				enc.SetIndent("", "  ")
 				err = enc.Encode(report)
 			default:
-				err = report.Print(cmd.OutOrStdout())
+				err = printPlan(cmd.OutOrStdout(), &report)
 			}
 			if err == nil && !report.Succeeds() {
 				return errors.New("the apply would not fully succeed, or the plan is incomplete: see the reasons above")
@@ -74,4 +75,12 @@ It fails if something would be refused, or a new pod would get no node.`,
 	f.BoolVar(&req.ForceConflicts, "force-conflicts", false, "take fields from other managers, with --server-side")
 	f.StringVarP(&output, "output", "o", "", "json")
 	return cmd
+}
+
+func printPlan(out io.Writer, report *plan.Report) error {
+	if err := report.Print(out); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(out, "Nothing was changed.")
+	return err
 }

@@ -74,8 +74,12 @@ func Run(ctx context.Context, p *Project, o Options) error {
 	r.cluster.Adopt = adopted
 	defer r.closeImages()
 	err := inTurn(ctx, r.readKey, r.choosePlatforms, r.buildImages, r.render, r.pinImages, r.readRecord, r.compare, r.findLeftovers, r.showPlan)
-	if err != nil || o.DryRun {
+	if err != nil {
 		return err
+	}
+	if o.DryRun {
+		r.say("Nothing was changed.")
+		return nil
 	}
 	if o.Confirm != nil {
 		if err := o.Confirm(); err != nil {

@@ -108,7 +108,7 @@ func (r *Report) Print(out io.Writer) error {
 	for _, p := range slices.Compact(slices.Clone(r.Pods)) {
 		fmt.Fprintf(w, "%s\t%d\t%s/%s\t%s\t%s\n", p.Action, alike[p], p.Namespace, p.Name, cmp.Or(p.Node, "-"), cmp.Or(p.Reason, "-"))
 	}
-	fmt.Fprintf(w, "\nPods: %d would start, %d would end, %d would wait. Nothing was changed.\n", total[Create]+total[Place], total[End], total[Wait])
+	fmt.Fprintf(w, "\nPods: %d would start, %d would end, %d would wait.\n", total[Create]+total[Place], total[End], total[Wait])
 	for _, note := range r.Notes {
 		fmt.Fprintln(w, "Note:", note)
 	}
