@@ -21,8 +21,8 @@ const (
 	restoreAttempts = 10
 	// restorePause is the wait for a server that cannot be reached, or that still cleans up after the previous attempt.
 	restorePause = 2 * time.Second
-	// busyWait is long enough for the leader to give up on a silent upload and to drop its pieces.
-	busyWait = stall + 3*dropTimeout
+	// busyWait lets a slow leader stage what it has buffered of a broken upload, wait for the rest, and then drop the pieces.
+	busyWait = 2 * stall
 )
 
 // checkRestore is the next step after a restore whose answer was lost.

@@ -14,7 +14,7 @@ func TestARepeatedRestoreWaitsUntilTheLeaderDropsASilentUpload(t *testing.T) {
 		busyFor  time.Duration
 		succeeds bool
 	}{
-		"the previous attempt": {time.Minute + dropTimeout, true},
+		"the previous attempt": {90 * time.Second, true},
 		"another long restore": {time.Hour, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestARepeatedRestoreWaitsUntilTheLeaderDropsASilentUpload(t *testing.T) {
 				}
 				return nil
 			})
-			if (err == nil) != c.succeeds || notices != 1 || time.Since(began) > 80*time.Second {
+			if (err == nil) != c.succeeds || notices != 1 || time.Since(began) > 125*time.Second {
 				t.Errorf("behind %s: got %v after %s and %d notices", name, err, time.Since(began), notices)
 			}
 		})

@@ -25,7 +25,7 @@ const (
 // What a restore is refused for; compare with errors.Is.
 var (
 	// ErrBusy says that another restore is under way.
-	ErrBusy = errors.New("the leader is still busy with an earlier restore; if that one has lost its connection, it ends within a minute")
+	ErrBusy = errors.New("the leader is still busy with an earlier restore; if that one has lost its connection, it is dropped after about a minute")
 	// ErrOtherRanges says that the addresses in the snapshot would not be this cluster's.
 	ErrOtherRanges = errors.New("the snapshot is of a cluster with other address ranges")
 	// ErrNewer says that the snapshot may hold what this version would lose.
