@@ -45,11 +45,11 @@ func oneFile(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// backupClient makes a client that shows its progress in bar.
-func backupClient(c *client.Client, bar *progress.Bar) *backup.Client {
+// backupClient makes a client that shows the progress of an operation, "backup" or "restore", in bar.
+func backupClient(c *client.Client, bar *progress.Bar, operation string) *backup.Client {
 	v := backup.NewClient(c)
 	v.Progress = bar.Show
-	v.Repeating = func(cause error) { bar.Note("the restore begins again: " + cause.Error()) }
+	v.Repeating = func(cause error) { bar.Note("the " + operation + " begins again: " + cause.Error()) }
 	return v
 }
 
@@ -83,9 +83,10 @@ With --plain it is not sealed: the file shows all Secrets.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
 				bar := progress.New(cmd.ErrOrStderr())
-				h, err := backupClient(c, bar).SaveTo(cmd.Context(), store, args[0], plain, force)
-				if bar.End(); err != nil {
-					return err
+				h, err := backupClient(c, bar, "backup").SaveTo(cmd.Context(), store, args[0], plain, force)
+				bar.End()
+				if err != nil {
+					return fmt.Errorf("save the backup: %w", err)
 				}
 				if h.Key != "" {
 					markSaved(cmd, c, h.Key)
@@ -222,7 +223,7 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 				var a backup.Answer
 				bar := progress.New(cmd.ErrOrStderr())
 				err := backup.Fetch(cmd.Context(), store, args[0], bar.Show, func(path string) (err error) {
-					a, err = backupClient(c, bar).Restore(cmd.Context(), path, ring)
+					a, err = backupClient(c, bar, "restore").Restore(cmd.Context(), path, ring)
 					return err
 				})
 				if bar.End(); err != nil {

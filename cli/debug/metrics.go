@@ -2,10 +2,10 @@ package debug
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,12 +23,11 @@ var (
 
 func addMetrics(ctx context.Context, b *bundle, c *client.Client, name, path string) {
 	b.add(ctx, "metrics/"+name+".txt", func(ctx context.Context, w io.Writer) error {
-		body, err := c.Stream(ctx, client.Request{Method: http.MethodGet, Path: path})
+		metrics, err := c.Fetch(ctx, path)
 		if err != nil {
 			return err
 		}
-		defer body.Close()
-		return copyMetrics(b.filter, w, body)
+		return copyMetrics(b.filter, w, bytes.NewReader(metrics))
 	})
 }
 

@@ -78,7 +78,7 @@ func (c Cluster) export(ctx context.Context, v stored, out io.Writer) error {
 		err = r.Verify()
 	}
 	if cause := archive.failure.Load(); cause != nil {
-		return *cause
+		return fmt.Errorf("%w; the archive is incomplete, so export it again", *cause)
 	}
 	return err
 }

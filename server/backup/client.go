@@ -21,7 +21,7 @@ import (
 type Client struct {
 	// Progress may be nil.
 	Progress Progress
-	// Repeating is told why a restore begins again. It may be nil.
+	// Repeating is told why a save or a restore begins again. It may be nil.
 	Repeating func(cause error)
 	client    *client.Client
 }
@@ -37,12 +37,17 @@ func (c *Client) Save(ctx context.Context, path string, plain, force bool) (Head
 	} else if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return Header{}, err
 	}
-	body, err := c.client.Stream(ctx, client.Request{Method: http.MethodGet, Path: PathSave, Query: fmt.Sprintf("plain=%t", plain)})
-	if err != nil {
-		return Header{}, err
-	}
-	defer body.Close()
-	return receive(c.Progress.Reader("saving", body, 0), path)
+	var header Header
+	err := c.client.Download(ctx, client.Download{
+		Path:       PathSave,
+		Query:      fmt.Sprintf("plain=%t", plain),
+		Restarting: c.Repeating,
+		Receive: func(body io.Reader) (err error) {
+			header, err = receive(c.Progress.Reader("saving", body, 0), path)
+			return err
+		},
+	})
+	return header, err
 }
 
 // receive writes a backup to path, if it arrives whole.

@@ -59,12 +59,10 @@ func (c *Client) Save(ctx context.Context) (Result, error) {
 		if size, ok := c.files[name]; ok && size == b.Size {
 			return false, nil
 		}
-		content, err := c.api.Stream(ctx, client.Request{Method: http.MethodGet, Path: path + b.Digest})
-		if err != nil {
-			return false, err
+		store := func(content io.Reader) error {
+			return c.folder.put(ctx, b, c.progress.Reader(name[:19], content, b.Size))
 		}
-		defer content.Close()
-		if err := c.folder.put(ctx, b, c.progress.Reader(name[:19], content, b.Size)); err != nil {
+		if err := c.api.Download(ctx, client.Download{Path: path + b.Digest, Receive: store}); err != nil {
 			return false, err
 		}
 		c.files[name] = b.Size
