@@ -17,6 +17,8 @@ const (
 	retryPause = 250 * time.Millisecond
 	// quietWait is how long a wait lasts before its reason is printed.
 	quietWait = 5 * time.Second
+	// reportInterval is how often the current reason is printed after that.
+	reportInterval = 20 * time.Second
 	// requestTimeout bounds every request but an upload, which the servers bound.
 	requestTimeout = time.Minute
 )
@@ -50,12 +52,14 @@ func (r *rollout) do(ctx context.Context, request client.Request, out any) error
 // retry repeats try until it succeeds, fails permanently, or has failed for limit.
 func (r *rollout) retry(ctx context.Context, limit time.Duration, try func() error) error {
 	err := try() // an upload may take longer than limit
-	for began, told := time.Now(), false; ; err = try() {
+	began := time.Now()
+	nextReport := began.Add(quietWait)
+	for ; ; err = try() {
 		if err == nil || errors.As(err, &permanent{}) || time.Since(began) > limit {
 			return err
 		}
-		if !told && time.Since(began) > quietWait {
-			told = true
+		if time.Now().After(nextReport) {
+			nextReport = time.Now().Add(reportInterval)
 			r.out.Printf("waiting: %v", err)
 		}
 		if !sleep.For(ctx, retryPause) {

@@ -188,8 +188,9 @@ func (r *rollout) restart(ctx context.Context, m *member) error {
 		return fmt.Errorf("%s: %w", m, err)
 	}
 	r.out.Printf("%s: restarting", m)
-	if err := r.retry(ctx, upgrade.StopTimeout+r.Timeout+patience, func() error { return r.refresh(ctx, m) }); err != nil {
-		return fmt.Errorf("%s has not come back, see its log: %w", m, err)
+	limit := upgrade.StopTimeout + r.Timeout + patience
+	if err := r.retry(ctx, limit, func() error { return r.refresh(ctx, m) }); err != nil {
+		return fmt.Errorf("%s has not reported that it is ready; it may only be slow, so check holt status and its log: %w", m, err)
 	}
 	if m.Running != b.Sum {
 		return fmt.Errorf("%s went back to %s, because %s; its log has the details", m, m.Version, m.Failure)

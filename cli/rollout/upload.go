@@ -18,6 +18,9 @@ const progressInterval = 10 * time.Second
 
 // stage uploads the binary to the member, unless the member has it from an earlier run. The member checks the binary.
 func (r *rollout) stage(ctx context.Context, m *member) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	b := r.Binaries[m.Arch]
 	if m.Staged == b.Sum {
 		return nil
