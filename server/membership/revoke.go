@@ -23,10 +23,15 @@ func RevokeCertificates(ctx context.Context, c *client.Client, user string) erro
 	return err
 }
 
-// CheckNotRevoked fails if c can see that a new certificate of the user name would be refused.
+// CheckNotRevoked fails if c can see that a new certificate of the user name would be refused, or if it cannot ask.
 func CheckNotRevoked(ctx context.Context, c *client.Client, user string) error {
-	if key := auth.RevocationKey(user); c.Get(ctx, secrets, key.Namespace, key.Name, &corev1.Secret{}) == nil {
+	key := auth.RevocationKey(user)
+	err := c.Get(ctx, secrets, key.Namespace, key.Name, &corev1.Secret{})
+	switch {
+	case err == nil:
 		return fmt.Errorf("the certificates of the name %q are revoked: choose another name", user)
+	case apierrors.IsNotFound(err), apierrors.IsForbidden(err): // a user may issue certificates without the right to read Secrets
+		return nil
 	}
-	return nil
+	return err
 }
