@@ -144,9 +144,13 @@ func markSaved(cmd *cobra.Command, c *client.Client, id string) {
 
 // markKeys records the marks for holt status, and returns the keys. A failure does not fail the command, whose work is done.
 func markKeys(cmd *cobra.Command, c *client.Client, marks keyring.Marks) (keys keyring.Listing) {
-	err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathMarks, Query: marks.Query()}, &keys)
+	request := client.Request{Method: http.MethodPost, Path: keyring.PathMarks, Query: marks.Query(), Idempotent: true}
+	err := c.Do(cmd.Context(), request, &keys)
+	if apierrors.IsTimeout(err) { // the leader failed during the request, and the next one can take it
+		err = c.Do(cmd.Context(), request, &keys)
+	}
 	if err != nil && !apierrors.IsMethodNotSupported(err) { // older servers keep no marks
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the command has worked, but holt status will not know of it: %v\n", err)
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the command has worked, but holt status may not know of it: %v\n", err)
 	}
 	return keys
 }
