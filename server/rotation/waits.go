@@ -145,7 +145,7 @@ func (h *Handler) serverWaits(ctx context.Context, name, address string, req joi
 	if errors.Is(err, errTooOld) {
 		why = err.Error()
 	} else if err != nil {
-		why = fmt.Sprintf("it does not answer (%v): start it, or run: holt member remove %s", err, name)
+		why = fmt.Sprintf("it does not answer (%v): start it or wait for it; only if it is gone for good, run: holt member remove %s", err, name)
 	}
 	if why == "" {
 		return nil
