@@ -118,3 +118,47 @@ func TestOneOfSeveralServersStallsInAnAnswer(t *testing.T) {
 		})
 	}
 }
+
+// mutingListener drops all that its first connection writes once muted is set, as if that server had lost power.
+type mutingListener struct {
+	net.Listener
+	accepted int
+	muted    *atomic.Bool
+}
+
+func (l *mutingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	l.accepted++
+	if err != nil || l.accepted > 1 {
+		return conn, err
+	}
+	return mutedConn{conn, l.muted}, nil
+}
+
+type mutedConn struct {
+	net.Conn
+	muted *atomic.Bool
+}
+
+func (c mutedConn) Write(p []byte) (int, error) {
+	if c.muted.Load() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+// The kernel's retransmissions are seconds apart, so the next holder of a virtual IP may not reset the old connection in time.
+func TestAReadReconnectsAfterItsConnectionHasUsedUpThePatience(t *testing.T) {
+	testkit.Slow(t)
+	cluster := newCluster(t)
+	var muted atomic.Bool
+	server := cluster.serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		muted.Store(true)
+		fmt.Fprint(w, "the answer")
+	}, func(s *httptest.Server) { s.Listener = &mutingListener{Listener: s.Listener, muted: &muted} })
+
+	answer, err := cluster.patientClient(t, time.Second, server.URL).Fetch(t.Context(), "/")
+	if string(answer) != "the answer" {
+		t.Errorf("got %q and %v", answer, err)
+	}
+}

@@ -53,7 +53,7 @@ type prospect int
 
 const (
 	hopeless prospect = iota
-	// silent means that a server did not answer in time. Its timeouts are doubled for the next round.
+	// silent means that a server did not accept a connection in time. Its timeouts are doubled for the next round.
 	silent
 	// disconnected means that a server which the client had reached has gone. The virtual IP may be moving to another server.
 	disconnected
@@ -144,8 +144,9 @@ func (c *Client) saidBy(server string, answer error) error {
 
 // prospectAfter judges an attempt that got no complete answer.
 func (c *Client) prospectAfter(err error, sent bool) prospect {
+	timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 	switch {
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
+	case timedOut && !sent: // after a timeout on an open connection, a new one may reach the next holder of the virtual IP
 		return silent
 	case rejectedByTLS(err):
 		return hopeless
