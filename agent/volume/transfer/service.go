@@ -62,7 +62,7 @@ func refuse(format string, args ...any) error {
 
 func (s *Service) hold(name, purpose string) (release func(), err error) {
 	if other, busy := s.held.LoadOrStore(name, purpose); busy {
-		return nil, refuse("volume %s is held for %s on node %s; try again after its end", name, other, s.Node)
+		return nil, refuse("volume %s is held for %s on node %s; try again when that has finished, or about a minute after it was interrupted", name, other, s.Node)
 	}
 	return func() { s.held.Delete(name) }, nil
 }

@@ -118,4 +118,6 @@ func (r *Receiver) frame() (kind byte, text []byte, err error) {
 }
 
 // broken does not wrap the cause, which may be io.EOF.
-func broken(cause error) error { return fmt.Errorf("the connection to the node broke: %v", cause) }
+func broken(cause error) error {
+	return fmt.Errorf("the connection broke, either to the server or from there to the node: %v", cause)
+}
