@@ -35,11 +35,15 @@ FOLDER comes from holt snapshot save --images, or from --snapshot-s3-images. The
 
 // saveImages copies the pushed images to the folder. Without a folder it says that the backup lacks them.
 func saveImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder string) error {
-	if folder != "" {
-		return copyImages(cmd, c, store, folder, (*imagebackup.Client).Save, folder)
+	if folder == "" {
+		manifests, _ := imagebackup.Manifests(cmd.Context(), c) // a failed hint must not fail a backup
+		if len(manifests) > 0 {
+			cmd.PrintErrln("The backup lacks the files of the pushed images. --images FOLDER saves them too.")
+		}
+		return nil
 	}
-	if manifests, _ := imagebackup.Manifests(cmd.Context(), c); len(manifests) > 0 { // a failed hint must not fail a backup
-		cmd.PrintErrln("The backup lacks the files of the pushed images. --images FOLDER saves them too.")
+	if err := copyImages(cmd, c, store, folder, (*imagebackup.Client).Save, folder); err != nil {
+		return fmt.Errorf("%w\nThe backup is saved, but not all of its images. Run the command again with --force; it copies only the missing files", err)
 	}
 	return nil
 }

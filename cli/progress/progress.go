@@ -44,7 +44,7 @@ func (b *Bar) Show(step string, done, total int64) {
 	if total > 0 {
 		done = min(done, total)
 		filled := int(barWidth * done / total)
-		amount = fmt.Sprintf("%d%%, %d of %d MiB", 100*done/total, done>>20, total>>20)
+		amount = fmt.Sprintf("%d%%, %s", 100*done/total, outOf(done, total))
 		bar = "[" + strings.Repeat("=", filled) + strings.Repeat(" ", barWidth-filled) + "] "
 	}
 	if b.drawn = b.terminal; b.terminal {
@@ -52,6 +52,14 @@ func (b *Bar) Show(step string, done, total int64) {
 	} else {
 		fmt.Fprintf(b.out, "%s: %s\n", step, amount)
 	}
+}
+
+// outOf formats two sizes in bytes, in a unit that suits the total.
+func outOf(done, total int64) string {
+	if total < 2<<20 {
+		return fmt.Sprintf("%d of %d KiB", done>>10, total>>10)
+	}
+	return fmt.Sprintf("%d of %d MiB", done>>20, total>>20)
 }
 
 // Note prints a line above the bar.

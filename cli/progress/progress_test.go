@@ -31,3 +31,9 @@ func TestProgress(t *testing.T) {
 		})
 	}
 }
+
+func TestASmallFileIsCountedInKiB(t *testing.T) {
+	if got, want := outOf(100<<10, 400<<10), "100 of 400 KiB"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
