@@ -67,6 +67,9 @@ func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 		}
 		err = fmt.Errorf("%w\nthe upgrade has stopped: run it again to resume, or with the old binary to undo it", err)
 	}
+	if ctx.Err() != nil && o.DryRun {
+		return errors.New("interrupted; nothing was changed")
+	}
 	if ctx.Err() != nil {
 		return errors.New("interrupted: a restarting machine finishes or goes back by itself; run the command again to resume")
 	}

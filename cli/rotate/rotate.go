@@ -188,7 +188,7 @@ func (r *run) ask(ctx context.Context, step *rotation.Step) (rotation.Status, er
 			return s, err
 		case !said && time.Since(began) > quiet:
 			said = true
-			fmt.Fprintf(r.Out, "  waiting for the servers: %v\n", err)
+			fmt.Fprintf(r.Out, "  waiting for the servers: %v\n", client.WithoutOutcomeAdvice(err))
 		}
 		if !sleep.For(ctx, poll) {
 			return s, ctx.Err()

@@ -39,6 +39,14 @@ func (e *UnknownOutcomeError) Error() string {
 
 func (e *UnknownOutcomeError) Unwrap() error { return e.Err }
 
+// WithoutOutcomeAdvice removes the advice of an UnknownOutcomeError, for a caller that knows the outcome or repeats the write itself.
+func WithoutOutcomeAdvice(err error) error {
+	if unknown, ok := errors.AsType[*UnknownOutcomeError](err); ok {
+		return unknown.Err
+	}
+	return err
+}
+
 // call is a request with all that is needed to send it more than once.
 type call struct {
 	Request

@@ -50,17 +50,17 @@ func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (
 		if !again {
 			break
 		}
-		c.reportRepeat(withKnownOutcome(err))
+		c.reportRepeat(client.WithoutOutcomeAdvice(err))
 		if !sleep.For(ctx, pause) {
-			return nil, errors.Join(ctx.Err(), withKnownOutcome(err))
+			return nil, errors.Join(ctx.Err(), client.WithoutOutcomeAdvice(err))
 		}
 		err = c.retryWhileBusy(ctx, upload)
 	}
 	if _, unanswered := errors.AsType[*client.UnknownOutcomeError](err); !unanswered {
 		return answer, err
 	}
-	if !last.ended.Load() {
-		return nil, withKnownOutcome(err)
+	if !last.ended.Load() { // no server has the whole backup, so nothing was restored
+		return nil, client.WithoutOutcomeAdvice(err)
 	}
 	return nil, fmt.Errorf("%w\n%s", err, checkRestore)
 }
@@ -86,14 +86,6 @@ func (c *Client) reportRepeat(cause error) {
 	if c.Repeating != nil {
 		c.Repeating(cause)
 	}
-}
-
-// withKnownOutcome removes the warning that the change may have been made, for an upload that did not reach its end.
-func withKnownOutcome(err error) error {
-	if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
-		return unknown.Err
-	}
-	return err
 }
 
 // trackedBody notes how much of a backup a transport has taken. No server restores a backup without its last byte.

@@ -29,7 +29,7 @@ func Fetch(ctx context.Context, c *client.Client) (*Report, error) {
 	switch err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: Path}, &r); {
 	case apierrors.IsNotFound(err):
 		return nil, errors.New("the server is too old for holt status: upgrade it, or use holt member list")
-	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err):
+	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err), client.IsUnknownAuthority(err):
 		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("no server gives a report; run systemctl status holt@server on the servers:\n%w", err)

@@ -88,7 +88,7 @@ func (c *Client) Restore(ctx context.Context) (Result, error) {
 			}{c.progress.Reader(name[:19], content, b.Size), content}, err
 		}
 		return true, c.api.Do(ctx, client.Request{Method: http.MethodPost, Path: path + "uploads/", Query: "digest=" + b.Digest,
-			Body: open, ContentType: "application/octet-stream"}, nil)
+			Body: open, ContentType: "application/octet-stream", Idempotent: true}, nil)
 	})
 }
 
