@@ -54,12 +54,28 @@ func (h *handover) evade(ctx context.Context) error {
 		if err := h.call(target); err != nil {
 			return err
 		}
-		a, err := h.peers.ask(ctx, string(target.Address), askState)
-		if err == nil && a.Term <= term {
-			err = fmt.Errorf("%s did not stand for election", target.ID)
-		}
-		return err
+		return h.awaitCandidacy(ctx, target, term)
 	})
+}
+
+// awaitCandidacy waits until the target has left term. The target first has to write its new term to disk. If another server
+// were called in that time, the two would split the vote, because this server cannot vote while its disk hangs.
+func (h *handover) awaitCandidacy(ctx context.Context, target raft.Server, term uint64) error {
+	timing := h.leadership.cfg.timers.now()
+	ctx, cancel := context.WithTimeout(ctx, timing.Election)
+	defer cancel()
+	for {
+		state, err := h.peers.ask(ctx, string(target.Address), askState)
+		if err != nil {
+			return fmt.Errorf("ask %s for its term: %w", target.ID, err)
+		}
+		if state.Term > term {
+			return nil
+		}
+		if !sleep.For(ctx, timing.Commit) {
+			return fmt.Errorf("%s did not stand for election", target.ID)
+		}
+	}
 }
 
 // first tries the other voters until this server no longer leads. It begins with the voter that has the newest log.

@@ -208,3 +208,20 @@ func TestTimeoutsEndTheHandoversAmongSlowDisks(t *testing.T) {
 		}
 	})
 }
+
+func TestALeaderWithAStalledDiskCallsOnlyOneSuccessor(t *testing.T) {
+	steer(t, func(c steered) {
+		old, _ := c.awaitLeader()
+		before := old.status().Term
+		for _, s := range c.servers { // a successor needs this long to store its new term
+			s.platter.fault(func(p *platter) { p.slow = 20 * time.Millisecond })
+		}
+		old.server.platter.fault(func(p *platter) { p.stalled = time.Now().Add(3 * time.Second) })
+		c.probe()
+		time.Sleep(10 * time.Second)
+		successor, _ := c.awaitLeader()
+		if terms := successor.status().Term - before; terms != 1 {
+			c.t.Errorf("the handover has cost %d terms, want 1", terms)
+		}
+	})
+}
