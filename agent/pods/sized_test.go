@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/loop"
 	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // newSizedNode makes a node whose claim "data" is a disk image. Its clean-up checks that the pods have released the volume.
@@ -132,7 +133,10 @@ func (m freezingMirror) Open(context.Context, string) (string, error) {
 }
 
 func TestAFrozenDeviceHoldsOnlyItsPods(t *testing.T) {
-	t.Parallel()
+	// Another test's container copies all mounts while it starts. If it dropped its copy last, it would hang instead of our unmount.
+	if _, inside := nstest.OwnMounts(t); !inside {
+		return
+	}
 	mirror := newFreezingMirror(t)
 	n, images := newSizedNode(t, copies.Spec{FSType: "ext4", Mirror: &copies.Mirror{Primary: sizedtest.Name}}, mirror)
 	t.Cleanup(func() { diskimage.Thaw(mirror.dir) })
