@@ -48,10 +48,14 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 	if record.Spec.Mirror != nil && v.m.cfg.Mirror == nil {
 		return 0, errNoMirror
 	}
-	if v.dropped = false; v.state.ID > 0 && own.ID > v.state.ID && own.Size == 0 && own.State != copies.Current {
+	// The mirror may replicate any copy that the record keeps, so an earlier Drop does not count for it.
+	v.dropped = false
+	replaced := v.state.ID > 0 && own.ID > v.state.ID && own.Size == 0 && own.State != copies.Current
+	if replaced {
 		if err := v.erase(ctx); err != nil {
 			return 0, err
 		}
+		v.dropped = false // erase has dropped the old copy, not the one that is made below
 	}
 	size, err := v.imageSize(record)
 	if errors.Is(err, fs.ErrNotExist) {

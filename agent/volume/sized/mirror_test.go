@@ -191,3 +191,40 @@ func TestWaitingPodsEndWhileOpenBlocks(t *testing.T) {
 		t.Error("the volume is in use without a pod")
 	}
 }
+
+// afterUpdate is an API that calls a function after each successful Update, before the worker goes on.
+type afterUpdate struct {
+	sized.API
+	call func(*copies.VolumeCopies)
+}
+
+func (a afterUpdate) Update(ctx context.Context, record *copies.VolumeCopies) error {
+	if err := a.API.Update(ctx, record); err != nil {
+		return err
+	}
+	a.call(record)
+	return nil
+}
+
+func TestACopyThatIsRetiredRightAfterItsRebuildIsDropped(t *testing.T) {
+	n, m := newMirrorNode(t)
+	n.await("the first copy is made", func() bool { return n.Spec("v").On(here).Size > 0 })
+	var dropsWhenRetired atomic.Pointer[int32]
+	retire := func(record *copies.VolumeCopies) {
+		own := record.Spec.On(here)
+		if own.State == copies.Stale && own.Size > 0 {
+			dropsWhenRetired.Store(new(m.drops.Load()))
+			n.Change("v", func(v *copies.VolumeCopies) { v.Spec.Replace(here, "third", "") })
+		}
+	}
+	n.Stop()
+	n.Config.API = afterUpdate{n.Config.API, retire}
+	n.Start(true)
+
+	n.Change("v", func(v *copies.VolumeCopies) {
+		v.Spec.On("there").Size = 16 * mib
+		v.Spec.AcceptLoss("there", "")
+	})
+	n.await("the new copy is Retired", func() bool { return dropsWhenRetired.Load() != nil })
+	n.await("the Retired copy is dropped", func() bool { return m.drops.Load() > *dropsWhenRetired.Load() })
+}
