@@ -11,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/agent/eviction"
 	"github.com/holt-project/holt/agent/volume/drbd"
-	"github.com/holt-project/holt/agent/volume/mirror"
+	"github.com/holt-project/holt/agent/volume/replicated"
 	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
@@ -20,7 +20,7 @@ import (
 // sizedVolumes are the volumes that are disk images, with the watch of their records.
 type sizedVolumes struct {
 	*sized.Manager
-	mirror  *mirror.Manager
+	mirror  *replicated.Manager
 	records *client.Cache[copies.VolumeCopies, *copies.VolumeCopies]
 	// kill is set with the pod manager, before start.
 	kill func(types.UID) error
@@ -29,7 +29,7 @@ type sizedVolumes struct {
 func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *sizedVolumes, err error) {
 	s = &sizedVolumes{records: client.NewCache[copies.VolumeCopies](cluster.api, copies.Resource, copies.NodeField+"="+cfg.Name, func() {}, cfg.Log)}
 	s.records.Optional = true
-	s.mirror, err = mirror.Open(mirror.Config{Node: cfg.Name, Address: address, Dir: filepath.Join(cfg.RunDir, "drbd", "devices"),
+	s.mirror, err = replicated.Open(replicated.Config{Node: cfg.Name, Address: address, Dir: filepath.Join(cfg.RunDir, "drbd", "devices"),
 		Engine: &drbd.Engine{Handler: cfg.data(drbd.HandlerName), CallDir: filepath.Join(cfg.RunDir, "drbd", "calls")},
 		API:    recordsAPI{cluster.api, cfg.Name}, Log: cfg.Log})
 	if err != nil {
@@ -70,7 +70,7 @@ func mirrorAddress(cfg *Config, self member, registered registration) netip.Addr
 	return self.ips[0]
 }
 
-// recordsAPI implements sized.API and mirror.API.
+// recordsAPI implements sized.API and replicated.API.
 type recordsAPI struct {
 	client *client.Client
 	node   string

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/bundle"
+	"github.com/holt-project/holt/server/objects/bundle"
 	"github.com/holt-project/holt/server/sites/gatewayapi"
 )
 

@@ -16,7 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/history/changes"
+	"github.com/holt-project/holt/server/monitoring/history/changes"
 )
 
 type historyFlags struct {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/server/keyring"
+	"github.com/holt-project/holt/server/cluster/keyring"
 )
 
 func newKeys() *cobra.Command {

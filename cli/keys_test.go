@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/server/keyring"
+	"github.com/holt-project/holt/server/cluster/keyring"
 )
 
 func TestPrintKeys(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/linux/datadir"
-	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 // kubeconfigOptions are the flags of holt kubeconfig.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/internal/terminal"
-	"github.com/holt-project/holt/server/history/logs"
+	"github.com/holt-project/holt/server/monitoring/history/logs"
 )
 
 // logPrinter prints a stream of logs.Batch. A write error of out shows at its Flush.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 func newMember() *cobra.Command {

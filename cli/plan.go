@@ -13,7 +13,7 @@ import (
 
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/api/plan"
 )
 
 func newPlan() *cobra.Command {

@@ -13,11 +13,11 @@ import (
 	"github.com/holt-project/holt/cli/drill"
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/localcluster"
+	"github.com/holt-project/holt/server/api/plan"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/history/changes"
-	"github.com/holt-project/holt/server/membership"
-	"github.com/holt-project/holt/server/overview"
-	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/cluster/membership"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/monitoring/history/changes"
 )
 
 // printedAsJSON has the type that each command encodes for -o json.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 func newRevoke() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/rotate"
-	"github.com/holt-project/holt/server/rotation"
+	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
 func newRotate() *cobra.Command {

@@ -17,9 +17,9 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/podlogs"
-	"github.com/holt-project/holt/server/apps"
 	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/history/logs"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/monitoring/history/logs"
 )
 
 type tailOptions struct {

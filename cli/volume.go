@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/linux/datadir"
-	"github.com/holt-project/holt/server/volumesnapshotapi"
+	"github.com/holt-project/holt/server/objects/volumesnapshotapi"
 )
 
 func newVolume() *cobra.Command {

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/explain"
+	"github.com/holt-project/holt/server/diagnosis/explain"
 	"github.com/holt-project/holt/server/scheduler"
 )
 

@@ -14,14 +14,14 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/console/gate"
-	"github.com/holt-project/holt/server/apps"
-	"github.com/holt-project/holt/server/console/detail"
-	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/api/plan"
 	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/history/changes"
-	"github.com/holt-project/holt/server/history/logs"
-	"github.com/holt-project/holt/server/history/series"
-	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/diagnosis/detail"
+	"github.com/holt-project/holt/server/diagnosis/summary"
+	"github.com/holt-project/holt/server/monitoring/history/changes"
+	"github.com/holt-project/holt/server/monitoring/history/logs"
+	"github.com/holt-project/holt/server/monitoring/history/series"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write src/api/wire.ts")

@@ -31,7 +31,7 @@ import (
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/rotation"
+	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
 const rotationNamespace = "rotation"

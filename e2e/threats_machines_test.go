@@ -25,7 +25,7 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/listener"
+	"github.com/holt-project/holt/server/transport/listener"
 )
 
 // The threats of an attacker with the files of a machine.

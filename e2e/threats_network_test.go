@@ -20,7 +20,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/listener"
+	"github.com/holt-project/holt/server/transport/listener"
 )
 
 // The threats of an attacker without credentials.

@@ -19,8 +19,8 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/explain"
-	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/diagnosis/explain"
+	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // mistake is an ordinary way to break a cluster. NS in its texts stands for its own namespace.

@@ -16,9 +16,9 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/bootstrap"
-	"github.com/holt-project/holt/server/clusterkeys"
+	"github.com/holt-project/holt/server/cluster/bootstrap"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
 // writeAdminFiles writes the administrator's kubeconfig into the data folder, and on the first server the join tokens.

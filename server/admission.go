@@ -10,18 +10,18 @@ import (
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/admission/deviceselectors"
 	"github.com/holt-project/holt/server/admission/dynamic"
+	"github.com/holt-project/holt/server/admission/escalation"
 	"github.com/holt-project/holt/server/admission/podsecurity"
 	"github.com/holt-project/holt/server/admission/resourcequota"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/auth/rbac"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/externalhosts"
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/managedfields"
-	"github.com/holt-project/holt/server/serviceclient"
+	"github.com/holt-project/holt/server/objects/managedfields"
 	"github.com/holt-project/holt/server/sites"
+	"github.com/holt-project/holt/server/transport/serviceclient"
 )
 
 // admissionLog is the Raft log, or the log of a fork.
@@ -82,7 +82,7 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 			admission.Sites(),
 			externalhosts.Admission,
 			gateway.Admission(site.Gateways),
-			rbac.Guard(authz),
+			escalation.Guard(authz),
 		},
 		Dynamic: dynamic.New(dynamic.Config{Kinds: reg, View: store.View, Clients: webhooks, Authz: authz, Fields: fields,
 			Log: cfg.Log}),

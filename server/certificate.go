@@ -14,9 +14,9 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
 // certificateRenewal renews this server's certificate and the administrator's kubeconfig. It signs locally, because

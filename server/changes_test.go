@@ -11,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/history/changes"
+	"github.com/holt-project/holt/server/monitoring/history/changes"
 )
 
 // The history has the users' writes and their managers. It has neither the cluster's first objects nor the replay of the log.

@@ -15,9 +15,9 @@ import (
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/console/port"
 	"github.com/holt-project/holt/server/controllers/portclaim"
-	"github.com/holt-project/holt/server/membership"
 )
 
 // Config describes a server. Its keys are those of the configuration file and the flags of holt server.

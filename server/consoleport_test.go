@@ -26,7 +26,7 @@ import (
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/auth/oidc/oidctest"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 func consoleAddress(c server.Config) string {

@@ -10,13 +10,13 @@ import (
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/sites/routing"
-	"github.com/holt-project/holt/server/console/detail"
 	"github.com/holt-project/holt/server/console/live"
-	"github.com/holt-project/holt/server/console/summary"
 	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/diagnosis/detail"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/diagnosis/status"
+	"github.com/holt-project/holt/server/diagnosis/summary"
 	"github.com/holt-project/holt/server/sites"
-	"github.com/holt-project/holt/server/status"
 )
 
 // newScreens wires the console's live stream, and its details of apps.

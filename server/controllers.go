@@ -9,7 +9,6 @@ import (
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth/tokens"
-	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/acme"
 	"github.com/holt-project/holt/server/controllers/apiservice"
@@ -42,6 +41,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/podgc"
 	"github.com/holt-project/holt/server/controllers/policystatus"
 	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/controllers/replicatedvolume"
 	"github.com/holt-project/holt/server/controllers/resourceclaim"
 	"github.com/holt-project/holt/server/controllers/resourcequota"
 	"github.com/holt-project/holt/server/controllers/rootca"
@@ -50,10 +50,10 @@ import (
 	"github.com/holt-project/holt/server/controllers/signing"
 	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/controllers/ttlafterfinished"
-	"github.com/holt-project/holt/server/controllers/volumemirror"
 	"github.com/holt-project/holt/server/controllers/volumeprotection"
 	"github.com/holt-project/holt/server/controllers/volumesnapshot"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/sites"
 )
@@ -77,7 +77,7 @@ func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Dete
 		fencing.Controller(),
 		nodelifecycle.New(ctx, detector, confirm, cfg.UnreachableSeconds),
 		attachdetach.New(),
-		volumemirror.New(),
+		replicatedvolume.New(),
 	}
 }
 

@@ -18,9 +18,9 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/bootstrap"
-	"github.com/holt-project/holt/server/keyring"
-	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/cluster/bootstrap"
+	"github.com/holt-project/holt/server/cluster/keyring"
+	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 // joinRetry is the pause between attempts to join while no server answers.

@@ -5,6 +5,28 @@
 //
 // Each constructor takes its inputs and returns a complete part, so server.go reads downwards.
 //
+// # Layers
+//
+// The directories below this package form layers. Each may import only those that are listed before it.
+//
+//	kinds        the API's types, with their defaults and validation
+//	objects      queries and rules about stored objects, which many parts share
+//	consensus    Raft and its storage
+//	auth         authentication and authorization
+//	audit        the audit log
+//	transport    the listener, and connections to other servers, agents and webhooks
+//	admission    the checks that the leader runs on a write
+//	controllers  the leader's control loops
+//	scheduler    the placement of pods
+//	api          the Kubernetes API, with CRDs and aggregation
+//	sites        the wiring of Ingress and Gateway API
+//	cluster      bootstrap, membership, keys, upgrades and the virtual IP
+//	backup       backups and restores
+//	registry     pushed images
+//	diagnosis    what is wrong, for holt why, holt status and the console
+//	monitoring   metrics, and the history of changes, metrics and logs
+//	console      the console's port, logins and live stream
+//
 // # Start
 //
 //  1. Run checks the Config (validate.go) and locks the data folder, so only one server can use a folder at a time.

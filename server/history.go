@@ -9,10 +9,10 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
-	"github.com/holt-project/holt/server/history/changes"
-	"github.com/holt-project/holt/server/history/logs"
-	"github.com/holt-project/holt/server/history/series"
-	"github.com/holt-project/holt/server/peers"
+	"github.com/holt-project/holt/server/monitoring/history/changes"
+	"github.com/holt-project/holt/server/monitoring/history/logs"
+	"github.com/holt-project/holt/server/monitoring/history/series"
+	"github.com/holt-project/holt/server/transport/peers"
 )
 
 // newHistory adds the history's routes to own, and returns the services that record changes and sample metrics.

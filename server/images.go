@@ -8,11 +8,11 @@ import (
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/peers"
 	"github.com/holt-project/holt/server/registry"
 	"github.com/holt-project/holt/server/registry/blobs"
 	"github.com/holt-project/holt/server/registry/imagebackup"
 	"github.com/holt-project/holt/server/registry/replica"
+	"github.com/holt-project/holt/server/transport/peers"
 )
 
 // openImages opens this server's files of the pushed images.

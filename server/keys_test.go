@@ -20,7 +20,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/keyring"
+	"github.com/holt-project/holt/server/cluster/keyring"
 )
 
 const password = "correct-horse-battery-staple"

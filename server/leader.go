@@ -7,7 +7,7 @@ import (
 
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth/tokens"
-	"github.com/holt-project/holt/server/bootstrap"
+	"github.com/holt-project/holt/server/cluster/bootstrap"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/acme"
@@ -16,11 +16,11 @@ import (
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 	"github.com/holt-project/holt/server/controllers/storagemigration"
 	"github.com/holt-project/holt/server/controllers/writer"
-	"github.com/holt-project/holt/server/managedfields"
-	"github.com/holt-project/holt/server/metrics"
-	"github.com/holt-project/holt/server/peers"
+	"github.com/holt-project/holt/server/monitoring/metrics"
+	"github.com/holt-project/holt/server/objects/managedfields"
 	"github.com/holt-project/holt/server/sites"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/peers"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // autoscalers names the resource whose objects make the leader gather the usage of pods.

@@ -25,7 +25,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/oidc/oidctest"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 // documentedLogin writes the example of docs/operate/login.md, for the test's issuer.

@@ -22,7 +22,7 @@ import (
 
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/api/plan"
 )
 
 func planOf(t *testing.T, cl *client.Client, text string) (r plan.Report, err error) {

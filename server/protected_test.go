@@ -27,8 +27,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/bootstrap"
-	"github.com/holt-project/holt/server/protected"
+	"github.com/holt-project/holt/server/cluster/bootstrap"
+	"github.com/holt-project/holt/server/objects/protected"
 )
 
 const (
@@ -510,7 +510,7 @@ func TestTheClustersIdentityIsProtected(t *testing.T) {
 	for _, s := range bootstrap.ClusterIdentity {
 		key := fsm.Key{Resource: s.Resource, Namespace: s.Namespace, Name: s.Name}
 		if s.Namespace == protected.Namespace && !protected.Locked(key) {
-			t.Errorf("%+v is not in server/protected", s)
+			t.Errorf("%+v is not in server/objects/protected", s)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/consensus"
-	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
 )
 

@@ -25,11 +25,11 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/bootstrap"
-	"github.com/holt-project/holt/server/clusterkeys"
+	"github.com/holt-project/holt/server/cluster/bootstrap"
+	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/consensus"
-	"github.com/holt-project/holt/server/keyring"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
 const (

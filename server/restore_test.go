@@ -23,8 +23,8 @@ import (
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
-	"github.com/holt-project/holt/server/keyring"
-	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/cluster/keyring"
+	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // saved returns a backup of the cluster, and its header.

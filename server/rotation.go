@@ -6,17 +6,17 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/server/aggregator"
+	"github.com/holt-project/holt/server/api/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
-	"github.com/holt-project/holt/server/clusterkeys"
+	"github.com/holt-project/holt/server/cluster/rotation"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/apiservice"
 	"github.com/holt-project/holt/server/controllers/rootca"
 	"github.com/holt-project/holt/server/controllers/tokensecret"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/peers"
-	"github.com/holt-project/holt/server/rotation"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
+	"github.com/holt-project/holt/server/transport/peers"
 )
 
 // keyControllers publish the CA bundle and the tokens in Secrets, besides rootca.New. A rotation waits for them.

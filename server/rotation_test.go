@@ -20,8 +20,8 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/membership"
-	"github.com/holt-project/holt/server/rotation"
+	"github.com/holt-project/holt/server/cluster/membership"
+	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
 func rotateKeys(t *testing.T, c server.Config, confirm bool, keys ...string) error {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // A server that starts without a majority cannot learn what is committed, so it stays as far as a server in its replay.

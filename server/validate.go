@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/server/keyring"
+	"github.com/holt-project/holt/server/cluster/keyring"
 )
 
 // validate returns all mistakes at once. It also sets the default paths, and turns the entries of Join into URLs.

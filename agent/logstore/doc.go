@@ -1,5 +1,5 @@
 // Package logstore keeps the end of deleted pods' logs, and serves the logs of living and deleted pods to the servers.
-// server/history/logs/DESIGN.md has the reasons.
+// server/monitoring/history/logs/DESIGN.md has the reasons.
 //
 // A deleted pod has one file NAMESPACE_UID in Folder: a header of JSON on one line, then the ends of its log files as they were.
 // The file's modification time is the time of the pod's removal.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holt-project/holt/server/diff"
+	"github.com/holt-project/holt/server/objects/diff"
 )
 
 // position is a line of a file. Line 0 stands for the whole file.

@@ -23,7 +23,7 @@ import (
 	"github.com/holt-project/holt/cli/consolerelay"
 	"github.com/holt-project/holt/console/gate"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/jsonstream"
+	"github.com/holt-project/holt/server/transport/jsonstream"
 )
 
 func must[T any](value T, err error) T {

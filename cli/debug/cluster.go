@@ -13,7 +13,7 @@ import (
 
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 func addCluster(ctx context.Context, b *bundle, o Options) {

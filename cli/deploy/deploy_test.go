@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/cli/deploy"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/api/plan"
 )
 
 const note = "{apiVersion: v1, kind: ConfigMap, metadata: {name: note, namespace: a}}"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/api/plan"
 )
 
 // compare labels the objects, and looks at their stored versions.

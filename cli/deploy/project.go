@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/api/plan"
 )
 
 // Source says where a project's files are.

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/server/plan"
+	"github.com/holt-project/holt/server/api/plan"
 )
 
 // leftover is a stored object of the project that the files no longer have.

@@ -18,8 +18,8 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/api/customresources"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/customresources"
 	"github.com/holt-project/holt/server/kinds"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/diff"
+	"github.com/holt-project/holt/server/objects/diff"
 )
 
 // ErrNotFound means that the servers have no such image or namespace.

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/server/membership"
+	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 // clusterTimeout bounds the questions to the cluster, and each change of it.

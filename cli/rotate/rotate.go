@@ -14,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/rotation"
+	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
 const (

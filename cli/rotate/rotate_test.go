@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/server/rotation"
+	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
 func TestAllMachinesAndFewPodsAreNamed(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/gossip"
-	"github.com/holt-project/holt/server/virtualip"
+	"github.com/holt-project/holt/server/cluster/virtualip"
 )
 
 // The hosts of a network, by the last byte of their addresses. The machines begin at 1.

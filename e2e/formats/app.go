@@ -25,8 +25,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
-	"github.com/holt-project/holt/server/history/changes"
-	"github.com/holt-project/holt/server/history/series"
+	"github.com/holt-project/holt/server/monitoring/history/changes"
+	"github.com/holt-project/holt/server/monitoring/history/series"
 )
 
 // appCluster is a cluster of the release that has run a project of holt deploy.

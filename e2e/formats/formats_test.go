@@ -27,7 +27,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit/releasedata"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/clusterkeys"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
 func TestDataFolderOfEachRelease(t *testing.T) {

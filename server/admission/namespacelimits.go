@@ -8,8 +8,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/limits"
-	"github.com/holt-project/holt/server/protected"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // NamespaceLimits returns the step that refuses a write which raises an amount beyond the namespace's limit. It also checks

@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 const podRequests = "podcertificaterequests.certificates.k8s.io"

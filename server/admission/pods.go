@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/podrules"
-	"github.com/holt-project/holt/server/failover"
+	"github.com/holt-project/holt/server/objects/failover"
 )
 
 // DefaultTolerations returns the step that bounds how long a new pod stays on a lost node, unless the pod has its own

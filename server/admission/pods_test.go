@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/failover"
+	"github.com/holt-project/holt/server/objects/failover"
 )
 
 func TestAnUpdateKeepsTheStoredDefaultTolerations(t *testing.T) {

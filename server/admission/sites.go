@@ -10,7 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // Sites returns the step that checks the cluster's settings for sites, and Holt's own Ingresses.

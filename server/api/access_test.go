@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/holt-project/holt/server/admission/escalation"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rbac"
@@ -37,7 +38,7 @@ func guarded(t *testing.T) *cluster {
 		authz := auth.NewAuthorizer(cfg.Store.View, roles)
 		desk := review.NewHandler(authz, roles, time.Now)
 		cfg.Auth, cfg.Authz = byName{}, authz
-		cfg.Admission.Validating = append(cfg.Admission.Validating, rbac.Guard(authz))
+		cfg.Admission.Validating = append(cfg.Admission.Validating, escalation.Guard(authz))
 		cfg.Answers = map[schema.GroupVersionKind]api.Answer{
 			authorizationv1.SchemeGroupVersion.WithKind("SelfSubjectAccessReview"): func(ctx context.Context, q api.Review) error {
 				return desk.OwnAccess(ctx, q.User, q.Body.(*authorizationv1.SelfSubjectAccessReview))

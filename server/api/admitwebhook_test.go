@@ -23,8 +23,8 @@ import (
 	"github.com/holt-project/holt/server/admission/dynamic"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/audit"
-	"github.com/holt-project/holt/server/managedfields"
-	"github.com/holt-project/holt/server/serviceclient"
+	"github.com/holt-project/holt/server/objects/managedfields"
+	"github.com/holt-project/holt/server/transport/serviceclient"
 )
 
 const (

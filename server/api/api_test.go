@@ -19,9 +19,9 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/storage"
 )
 
 // log is a consensus of one in memory: proposals go through the real encoding into a real store.

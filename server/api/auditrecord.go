@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/protected"
+	"github.com/holt-project/holt/server/objects/protected"
 )
 
 // Auditor keeps the audit log. Its methods are called by any goroutine.

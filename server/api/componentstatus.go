@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/storage"
+	"github.com/holt-project/holt/server/api/storage"
 )
 
 // componentWait is how long a ComponentStatus waits for the leader.

@@ -14,10 +14,10 @@ import (
 	"k8s.io/apimachinery/pkg/version"
 
 	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/managedfields"
-	"github.com/holt-project/holt/server/storage"
+	"github.com/holt-project/holt/server/objects/managedfields"
 )
 
 // Leadership reports the cluster's leader.

@@ -12,8 +12,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/api/relay"
-	"github.com/holt-project/holt/server/storage"
+	"github.com/holt-project/holt/server/api/storage"
+	"github.com/holt-project/holt/server/transport/relay"
 )
 
 // connects relays streaming connections to containers, pods, services and nodes. Every server does this itself, because every

@@ -17,8 +17,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/server/api/relay"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/transport/relay"
 )
 
 // proxyPod passes a request on to a port of a pod: [https:]NAME[:PORT].

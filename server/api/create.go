@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/protected"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // Generated names: Kubernetes' suffix of five letters and digits, on a base that leaves room for it.

@@ -14,11 +14,11 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/api/customresources"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/definitions"
 	"github.com/holt-project/holt/server/controllers/garbage"
-	"github.com/holt-project/holt/server/customresources"
-	"github.com/holt-project/holt/server/serviceclient"
+	"github.com/holt-project/holt/server/transport/serviceclient"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/storage"
 )
 
 // inNodesGroup is byHeader, whose users are agents if they have a node's name.

@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/storage"
 )
 
 // These interfaces classify the errors of the Raft log. An error that matches one of the first five guarantees that the write

@@ -16,12 +16,12 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/controllers/podutil"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/pdb"
-	"github.com/holt-project/holt/server/storage"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/pdb"
+	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // eviction is the deletion of one pod as far as its disruption budget allows.

@@ -11,7 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"github.com/holt-project/holt/server/api/relay"
+	"github.com/holt-project/holt/server/transport/relay"
 )
 
 // Aggregator knows the other API servers.

@@ -12,7 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/fairness"
+	"github.com/holt-project/holt/server/transport/fairness"
 )
 
 // Limits bound how many requests a server works on, and the memory that they hold. A forwarded request counts only at the

@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/protected"
-	"github.com/holt-project/holt/server/storage"
+	"github.com/holt-project/holt/server/api/storage"
+	"github.com/holt-project/holt/server/objects/protected"
 )
 
 // scope returns the objects that a request for a collection is about. Protected objects are left out and not refused, so

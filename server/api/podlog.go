@@ -16,7 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/storage"
+	"github.com/holt-project/holt/server/api/storage"
 )
 
 // defaultContainerAnnotation names the container that kubectl means when none is named.

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/storage"
+	"github.com/holt-project/holt/server/api/storage"
 )
 
 // proposer puts ops into the log, each request at most once. repeat.go explains how.

@@ -10,8 +10,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/storage"
 )
 
 // reader answers gets and lists from this server's store.

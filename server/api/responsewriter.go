@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/holt-project/holt/server/fairness"
+	"github.com/holt-project/holt/server/transport/fairness"
 )
 
 // headerAuditID numbers a request, in Kubernetes' way: in the answer, the request log and the audit log. A client may

@@ -10,8 +10,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/storage"
 )
 
 // Review is a posted review or token request. It is answered and not stored.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // createSub posts to a subresource ("binding"), which changes the stored object.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // secondPrecision is how exact times are on the wire.

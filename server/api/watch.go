@@ -10,7 +10,7 @@ import (
 	"github.com/gorilla/websocket"
 
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/storage"
+	"github.com/holt-project/holt/server/api/storage"
 )
 
 // Kubernetes ends watches after half an hour to an hour, spread so that clients do not all come back at once.

@@ -18,8 +18,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/storage"
 )
 
 // stream is a watch as a client sees it.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/managedfields"
-	"github.com/holt-project/holt/server/storage"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/managedfields"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // maxAttempts bounds how often one write is tried against concurrent ones before the client gets a conflict.

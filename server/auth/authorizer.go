@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/sites/feed"
-	"github.com/holt-project/holt/server/protected"
+	"github.com/holt-project/holt/server/objects/protected"
 )
 
 // Rules decide about everything that the Authorizer has no opinion of its own about.

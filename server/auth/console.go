@@ -3,7 +3,7 @@ package auth
 import (
 	"context"
 
-	"github.com/holt-project/holt/server/protected"
+	"github.com/holt-project/holt/server/objects/protected"
 )
 
 type consoleKey struct{}

@@ -4,7 +4,7 @@
 // common name is the user, and its organizations are the groups.
 //
 //   - Administrators (system:masters) and servers may do everything. Only their own certificates reach the cluster's keys
-//     (server/protected) and the paths for backups, encryption keys, members and upgrades. Impersonation does not.
+//     (server/objects/protected) and the paths for backups, encryption keys, members and upgrades. Impersonation does not.
 //   - A node may read the objects that every node needs, and the ConfigMaps and Secrets of its pods. It may write its
 //     own Node, its pods and events, and request tokens for its pods.
 //   - Roles decide for other users (server/auth/rbac).

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/admin"
+	"github.com/holt-project/holt/server/transport/admin"
 )
 
 // The paths of a Handler.

@@ -21,8 +21,8 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/transport/admin"
 )
 
 func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {

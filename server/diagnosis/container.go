@@ -9,7 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/server/apps"
+	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
 // A running container still counts as crashing if it has restarted so often, and its last end is so recent.

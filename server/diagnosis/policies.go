@@ -10,7 +10,7 @@ import (
 
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // judge returns the policies of the visit's namespace, or nil if the caller may not list them.

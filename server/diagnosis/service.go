@@ -22,8 +22,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/ingress"
-	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 const (

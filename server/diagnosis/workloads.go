@@ -13,9 +13,9 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/daemonset"
 	"github.com/holt-project/holt/server/controllers/deployment"
-	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/replicaset"
 	"github.com/holt-project/holt/server/controllers/statefulset"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // replicas are the numbers in a workload's status. outdated counts the pods that a rollout has yet to replace.

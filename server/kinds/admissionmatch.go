@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/holt-project/holt/server/admission/expression"
+	"github.com/holt-project/holt/server/kinds/expression"
 )
 
 const maxMatchConditions = 64

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/admission/expression"
+	"github.com/holt-project/holt/server/kinds/expression"
 )
 
 // admissionKind completes a kind of admissionregistration.k8s.io.

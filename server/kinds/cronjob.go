@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/cron"
+	"github.com/holt-project/holt/server/kinds/cron"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/pdb"
+	"github.com/holt-project/holt/server/objects/pdb"
 )
 
 // disruptionBudgets tracks the disruptions that PodDisruptionBudgets allow during one plan. A victim is evicted only after the

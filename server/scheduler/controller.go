@@ -11,8 +11,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
-	"github.com/holt-project/holt/server/pdb"
+	"github.com/holt-project/holt/server/objects/pdb"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/scheduler/dra"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 func offering(gib int64) func(*corev1.Node) {

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // provisioning remembers where a waiting pod has asked for volumes. A provisioner that cannot serve the node removes the

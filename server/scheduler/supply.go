@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 const capacities = "csistoragecapacities.storage.k8s.io"

@@ -14,7 +14,7 @@ import (
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/ephemeral"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/scheduler"
 )
 

@@ -1,7 +1,7 @@
 package copies
 
 // The methods in this file are all changes of a replicated volume's states. Each reports whether the change is allowed,
-// and changes nothing otherwise. agent/volume/mirror/DESIGN.md has the rules that they keep.
+// and changes nothing otherwise. agent/volume/replicated/DESIGN.md has the rules that they keep.
 
 // Leads reports whether the node is the primary and has a Current copy.
 func (s *Spec) Leads(node string) bool {

@@ -149,9 +149,10 @@ var importRules = []rule{
 				to:   []string{"./server/api", "./server/auth", "./server/admission", "./server/controllers", "./server/scheduler", "./server/kinds"},
 			},
 			direction{ // what a store promises holds on any wire and over any log
-				from: []string{"./server/storage"},
-				to:   []string{"./server/api", "./server/auth", "./server/admission", "./server/consensus", "net/http"},
+				from: []string{"./server/api/storage"},
+				to:   []string{"./server/auth", "./server/admission", "./server/consensus", "net/http"},
 			},
+			direction{from: []string{"./server/api/storage"}, to: []string{"./server/api"}, exact: true},
 		),
 		sample: map[string]string{
 			"server/server.go":                        importing("HOLT/server/consensus", "HOLT/server/controllers/job"),
@@ -159,13 +160,13 @@ var importRules = []rule{
 			"server/scheduler/loop.go":                importing("HOLT/server/consensus"),
 			"server/scheduler/loop_test.go":           importing("HOLT/server/consensus"),
 			"server/consensus/transport/transport.go": importing("HOLT/server/kinds"),
-			"server/storage/list.go":                  importing("HOLT/server/kinds", "net/http"),
+			"server/api/storage/list.go":              importing("HOLT/server/kinds", "net/http"),
 		},
 		want: []string{
+			"server/api/storage/list.go:5: imports net/http",
 			"server/consensus/transport/transport.go:3: imports " + modulePath + "/server/kinds",
 			"server/controllers/job/job.go:5: imports " + modulePath + "/server/api",
 			"server/scheduler/loop.go:3: imports " + modulePath + "/server/consensus",
-			"server/storage/list.go:5: imports net/http",
 		},
 	},
 	{
@@ -211,9 +212,9 @@ var importRules = []rule{
 	{
 		name: "controllers are strangers",
 		why: "each controller is a function of the state and talks to the others through it; one that calls another cannot be " +
-			"tested or reasoned about alone. What several need belongs to the package server/controllers itself, and what is " +
-			"known of pods to podutil, of templates to history, of Jobs to jobutil, of volumes to volumeutil.",
-		check: strangers("server/controllers", controllerSiblings),
+			"tested or reasoned about alone. Code that several controllers need belongs in server/controllers itself, " +
+			"and queries about pods, Jobs or volumes belong in server/objects.",
+		check: strangers("server/controllers", controllerSiblings, "server/controllers/volumeevents"),
 		sample: map[string]string{
 			"server/controllers/job/job.go":         importing("HOLT/server/controllers"),
 			"server/controllers/cronjob/cronjob.go": importing("HOLT/server/controllers/job"),
@@ -258,30 +259,12 @@ func (d direction) forbids(f *file, imported string) bool {
 
 // controllerSiblings lists which parts of server/controllers may import which.
 var controllerSiblings = map[string][]string{
-	"server/controllers/controllertest":          {"server/controllers/writer"}, // the harness of all their tests
-	"server/controllers/deployment":              {"server/controllers/podutil"},
-	"server/controllers/endpointslice":           {"server/controllers/podutil"},
-	"server/controllers/ingress":                 {"server/controllers/portclaim"},
-	"server/controllers/gateway":                 {"server/controllers/portclaim"},
-	"server/controllers/cronjob":                 {"server/controllers/jobutil"},
-	"server/controllers/job":                     {"server/controllers/jobutil", "server/controllers/podutil"},
-	"server/controllers/nodelifecycle":           {"server/controllers/podutil", "server/controllers/volumeutil"},
-	"server/controllers/volumemirror":            {"server/controllers/podutil", "server/controllers/volumeutil"},
-	"server/controllers/attachdetach":            {"server/controllers/podutil", "server/controllers/volumeutil"},
-	"server/controllers/resourceclaim":           {"server/controllers/podutil", "server/controllers/volumeutil"},
-	"server/controllers/devicetainteviction":     {"server/controllers/podutil"},
-	"server/controllers/volumeprotection":        {"server/controllers/podutil", "server/controllers/volumeutil"},
-	"server/controllers/loadbalancer":            {"server/controllers/portclaim"},
-	"server/controllers/podgc":                   {"server/controllers/podutil"},
-	"server/controllers/replicaset":              {"server/controllers/podutil"},
-	"server/controllers/ttlafterfinished":        {"server/controllers/jobutil"},
-	"server/controllers/ephemeral":               {"server/controllers/podutil", "server/controllers/volumeutil"},
-	"server/controllers/persistentvolume":        {"server/controllers/volumeutil"},
-	"server/controllers/volumesnapshot":          {"server/controllers/volumeutil"},
-	"server/controllers/daemonset":               {"server/controllers/podutil", "server/controllers/history"},
-	"server/controllers/disruption":              {"server/controllers/podutil"},
-	"server/controllers/statefulset":             {"server/controllers/podutil", "server/controllers/history"},
-	"server/controllers/horizontalpodautoscaler": {"server/controllers/podutil"},
+	"server/controllers/controllertest": {"server/controllers/writer", "server/controllers/definitions"}, // the harness of all their tests
+	"server/controllers/ingress":        {"server/controllers/portclaim"},
+	"server/controllers/gateway":        {"server/controllers/portclaim"},
+	"server/controllers/loadbalancer":   {"server/controllers/portclaim"},
+	"server/controllers/daemonset":      {"server/controllers/history"},
+	"server/controllers/statefulset":    {"server/controllers/history"},
 }
 
 // strangers makes the check that the folders right below parent import each other only as allowed says. All may import the common ones.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/celguard"
+	"github.com/holt-project/holt/server/kinds/celguard"
 )
 
 // maxTotal bounds the distinct new expressions of one object, in bytes, and with them the time to compile.

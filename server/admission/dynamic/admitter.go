@@ -11,9 +11,9 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/managedfields"
-	"github.com/holt-project/holt/server/protected"
-	"github.com/holt-project/holt/server/serviceclient"
+	"github.com/holt-project/holt/server/objects/managedfields"
+	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/transport/serviceclient"
 )
 
 // Config has the parts of an Admitter. All are required.

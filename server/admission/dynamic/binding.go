@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/protected"
+	"github.com/holt-project/holt/server/objects/protected"
 )
 
 // binding applies a policy to some requests.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/admission/expression"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/kinds/expression"
 )
 
 // inputs returns the inputs of expressions. Each is converted at its first use. params may be nil.

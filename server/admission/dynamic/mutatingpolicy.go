@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/admission/expression"
+	"github.com/holt-project/holt/server/kinds/expression"
 )
 
 func (t *attempt) mutateByPolicies(ctx context.Context) error {

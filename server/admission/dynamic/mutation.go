@@ -18,8 +18,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/protected"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // A mutation has the limits of a client's patch. Package api sets the library's limit on growth by copies.

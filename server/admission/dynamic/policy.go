@@ -8,7 +8,7 @@ import (
 	registrationv1 "k8s.io/api/admissionregistration/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/admission/expression"
+	"github.com/holt-project/holt/server/kinds/expression"
 )
 
 // policy is a validating or a mutating policy.

@@ -17,9 +17,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/server/fairness"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/serviceclient"
+	"github.com/holt-project/holt/server/transport/fairness"
+	"github.com/holt-project/holt/server/transport/serviceclient"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/admission/expression"
+	"github.com/holt-project/holt/server/kinds/expression"
 )
 
 // maxAudited bounds the failed validations in one audit event.

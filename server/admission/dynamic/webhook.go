@@ -15,10 +15,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/admission/expression"
 	"github.com/holt-project/holt/server/audit"
-	"github.com/holt-project/holt/server/fairness"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/kinds/expression"
+	"github.com/holt-project/holt/server/transport/fairness"
 )
 
 // webhook is one webhook of a configuration.

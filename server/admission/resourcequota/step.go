@@ -12,8 +12,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/protected"
-	"github.com/holt-project/holt/server/quota"
+	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/objects/quota"
 )
 
 // Step is the admission step. It must be the last: what it lets through is reserved until the write is decided.

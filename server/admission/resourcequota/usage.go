@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/quota"
+	"github.com/holt-project/holt/server/objects/quota"
 )
 
 // usage holds the amounts that count against one quota. The ledger's lock guards it.

@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/api/catalog"
 	"github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 const definition = `

@@ -14,7 +14,7 @@ import (
 	apiservercel "k8s.io/apiserver/pkg/cel"
 	"k8s.io/apiserver/pkg/cel/environment"
 
-	"github.com/holt-project/holt/server/celguard"
+	"github.com/holt-project/holt/server/kinds/celguard"
 )
 
 var guardedCompiler = sync.OnceValues(func() (authenticationcel.Compiler, error) {

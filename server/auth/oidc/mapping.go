@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/celguard"
+	"github.com/holt-project/holt/server/kinds/celguard"
 )
 
 const (

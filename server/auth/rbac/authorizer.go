@@ -53,10 +53,10 @@ func (z *Authorizer) Authorize(_ context.Context, a auth.Attributes) (allowed bo
 // RulesFor returns every rule that the user has in a namespace, or cluster-wide if that is empty. The rules are
 // shared and must not be changed. An error says that bindings were left out because their roles are missing.
 func (z *Authorizer) RulesFor(u auth.User, namespace string) ([]rbacv1.PolicyRule, error) {
-	return rulesFor(z.view(), u, namespace)
+	return RulesIn(z.view(), u, namespace)
 }
 
-func rulesFor(v fsm.View, u auth.User, namespace string) ([]rbacv1.PolicyRule, error) {
+func RulesIn(v fsm.View, u auth.User, namespace string) ([]rbacv1.PolicyRule, error) {
 	var rules []rbacv1.PolicyRule
 	var errs []error
 	for g, err := range grants(v, u, namespace) {
@@ -138,7 +138,7 @@ func granted(v fsm.View, g grant, subjects []rbacv1.Subject, namespace, key stri
 		g.subject.Namespace = namespace
 	}
 	var ok bool
-	if g.rules, ok = roleRules(v, g.role, namespace); !ok {
+	if g.rules, ok = RoleRules(v, g.role, namespace); !ok {
 		gr := rbacv1.Resource("clusterrole")
 		if g.role.Kind == "Role" {
 			gr = rbacv1.Resource("role")
@@ -148,8 +148,8 @@ func granted(v fsm.View, g grant, subjects []rbacv1.Subject, namespace, key stri
 	return g, nil
 }
 
-// roleRules returns the rules of the role that a binding in the namespace names, and whether there is such a role.
-func roleRules(v fsm.View, ref rbacv1.RoleRef, namespace string) ([]rbacv1.PolicyRule, bool) {
+// RoleRules returns the rules of the role that a binding in the namespace names, and whether there is such a role.
+func RoleRules(v fsm.View, ref rbacv1.RoleRef, namespace string) ([]rbacv1.PolicyRule, bool) {
 	if ref.Kind == "Role" {
 		if o, ok := v.Get(fsm.Key{Resource: rolesResource, Namespace: namespace, Name: ref.Name}); ok && namespace != "" {
 			return o.Value.(*rbacv1.Role).Rules, true

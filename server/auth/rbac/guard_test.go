@@ -8,6 +8,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/admission/escalation"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rbac"
 )
@@ -34,7 +35,7 @@ const (
 func TestGuard(t *testing.T) {
 	s := newState(t)
 	s.apply(manifests(t, grantors...)...)
-	guard := rbac.Guard(auth.NewAuthorizer(s.store.View, rbac.New(s.store.View)))
+	guard := escalation.Guard(auth.NewAuthorizer(s.store.View, rbac.New(s.store.View)))
 	named := func(name string, groups ...string) auth.User { return auth.User{Name: name, Groups: groups} }
 	for _, c := range []struct {
 		name     string

@@ -99,8 +99,8 @@ func covers(rule, one *rbacv1.PolicyRule) bool {
 		(len(rule.ResourceNames) == 0 || len(one.ResourceNames) == 1 && slices.Contains(rule.ResourceNames, one.ResourceNames[0]))
 }
 
-// describe words rules that come from Missing for an error message, one in a line: what differs in verbs alone is one.
-func describe(rules []rbacv1.PolicyRule) string {
+// Describe words rules that come from Missing for an error message, one in a line: what differs in verbs alone is one.
+func Describe(rules []rbacv1.PolicyRule) string {
 	verbs := map[string][]string{}
 	for _, r := range rules {
 		thing := ""

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server/api/customresources"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rbac"
 	"github.com/holt-project/holt/server/controllers"
@@ -27,7 +28,6 @@ import (
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/replicaset"
 	"github.com/holt-project/holt/server/controllers/statefulset"
-	"github.com/holt-project/holt/server/customresources"
 	"github.com/holt-project/holt/server/sites"
 	"github.com/holt-project/holt/server/sites/gatewayapi"
 )

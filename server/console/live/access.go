@@ -10,8 +10,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
-	"github.com/holt-project/holt/server/console/summary"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/diagnosis/summary"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // rightsInterval is the shortest time between two checks of a viewer's rights.

@@ -24,10 +24,10 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/console/consoletest"
 	"github.com/holt-project/holt/server/console/live"
-	"github.com/holt-project/holt/server/console/summary"
 	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/diagnosis/summary"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/overview"
 )
 
 const shop = "default/deployment/shop"

@@ -14,15 +14,15 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/admin"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/console/summary"
 	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/fairness"
-	"github.com/holt-project/holt/server/jsonstream"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/diagnosis/summary"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/overview"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/fairness"
+	"github.com/holt-project/holt/server/transport/jsonstream"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // Path streams summary.Update. The parameter namespace narrows the stream.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/diagnosis/summary"
 )
 
 // message is an Update whose items are encoded already. Package json would parse and copy them again for each viewer.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/server/console/consoletest"
-	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/diagnosis/summary"
 )
 
 func TestTenantSeesNoForeignName(t *testing.T) {

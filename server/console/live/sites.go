@@ -12,11 +12,11 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/ingress"
-	"github.com/holt-project/holt/server/apps"
 	"github.com/holt-project/holt/server/auth/rights"
-	"github.com/holt-project/holt/server/console/summary"
 	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/diagnosis/summary"
 )
 
 // acceptance is how long controllers and nodes may take to serve a new site. Its errors are warnings until then.

@@ -14,12 +14,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/apps"
 	"github.com/holt-project/holt/server/console/consoletest"
 	"github.com/holt-project/holt/server/console/live"
-	"github.com/holt-project/holt/server/console/summary"
 	"github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/diagnosis/summary"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 const soon = 300 * time.Millisecond

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/apps"
 	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/console/summary"
-	"github.com/holt-project/holt/server/jsonstream"
+	"github.com/holt-project/holt/server/diagnosis/summary"
+	"github.com/holt-project/holt/server/transport/jsonstream"
 )
 
 const (

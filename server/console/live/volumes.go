@@ -11,10 +11,10 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/auth/rights"
-	"github.com/holt-project/holt/server/console/summary"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/diagnosis/summary"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/overview"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 func (r *run) volumeSource() *source {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
-	"github.com/holt-project/holt/server/apps"
 	"github.com/holt-project/holt/server/auth/rights"
-	"github.com/holt-project/holt/server/console/summary"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/diagnosis/summary"
 	"github.com/holt-project/holt/server/kinds"
 )
 

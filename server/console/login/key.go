@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/clusterkeys"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
 const nonceSize = 24

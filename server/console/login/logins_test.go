@@ -21,9 +21,9 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/console/login"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
 // cluster applies the writes of its Logins to a store.

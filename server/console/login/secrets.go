@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/protected"
+	"github.com/holt-project/holt/server/objects/protected"
 )
 
 const (

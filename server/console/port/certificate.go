@@ -15,7 +15,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/console/login"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // certificates keeps the port's certificate until its sources change.

@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/console/login"
-	"github.com/holt-project/holt/server/listener"
-	"github.com/holt-project/holt/server/protected"
+	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/transport/listener"
 )
 
 // retry is the pause before a busy port is tried again.

@@ -10,7 +10,7 @@ import (
 	acmez "github.com/mholt/acmez/v3/acme"
 
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 // retryGrace is the time for a CA that reports an error and goes on validating.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 // claimIndex has one source's oldest claim of each host or wildcard.

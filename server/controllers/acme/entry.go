@@ -11,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 // entry caches the decision for one Secret, with the objects that it was made from.

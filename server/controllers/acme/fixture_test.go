@@ -30,7 +30,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit/acmetest"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 // fixture is a leader, a CA, and a node that learns challenges only when the leader asks for its confirmation.

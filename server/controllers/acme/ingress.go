@@ -12,8 +12,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/sites/acmestate"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/objects/acmestate"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 const ingresses = ingress.Resource

@@ -14,7 +14,7 @@ import (
 	acmez "github.com/mholt/acmez/v3/acme"
 
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 const maxPollInterval = 8 * time.Second

@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/sites/acmestate"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/objects/acmestate"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 const (

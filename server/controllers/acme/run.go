@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 const (

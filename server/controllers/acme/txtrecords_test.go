@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/testkit/acmetest"
 	"github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/sites/acmestate"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/objects/acmestate"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // newDNSFixture lets the leader write in home.test. The CA finds no address for the names that begin with "unknown".

@@ -10,7 +10,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/controllers/volumeevents"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 const (
@@ -82,7 +83,7 @@ func (p *volumePlan) warn(u user, what, detail string) {
 // tell notes an Event once. A pod that has started gets no Event, or it would get the Event again whenever the old one expires.
 func (p *volumePlan) tell(u user, kind, reason, what, detail string) {
 	if u.pod.Status.Phase == corev1.PodPending {
-		volumeutil.Tell(p.view, &p.Plan, name, volumeutil.Note{Resource: "pods", About: u.pod, Event: controllers.Event{
+		volumeevents.Tell(p.view, &p.Plan, name, volumeevents.Note{Resource: "pods", About: u.pod, Event: controllers.Event{
 			Type: kind, Reason: reason, Message: fmt.Sprintf("%s for volume %q %s", what, u.volume.Name, detail)}})
 	}
 }

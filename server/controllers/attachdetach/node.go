@@ -9,8 +9,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // planNode writes status.volumesAttached. The field is for users and tools: agents read the attachments themselves.

@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 var bothNodes = []string{"n1", "n2"}

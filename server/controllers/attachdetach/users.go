@@ -9,9 +9,9 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/podrules"
-	"github.com/holt-project/holt/server/controllers/podutil"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // user is a pod that has a node, has not ended, and uses a volume that must be attached.

@@ -4,8 +4,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
 // SetCA makes the text the cluster's CA bundle.

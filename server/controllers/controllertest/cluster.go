@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/writer"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/managedfields"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/managedfields"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // TB is what a Cluster needs of a test. *testing.T and *rapid.T have it.

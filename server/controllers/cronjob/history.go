@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/server/controllers/jobutil"
+	"github.com/holt-project/holt/server/objects/jobutil"
 )
 
 // observe brings the status up to what the Jobs say.

@@ -6,7 +6,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/server/cron"
+	"github.com/holt-project/holt/server/kinds/cron"
 )
 
 // manyMissed is how many starts may have been missed before users are warned: it may be the clock.

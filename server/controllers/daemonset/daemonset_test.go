@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/daemonset"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/objects/podutil"
 	"github.com/holt-project/holt/server/scheduler"
 )
 

@@ -9,7 +9,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // place is a node and the DaemonSet's pods that are on it or are meant for it, the oldest first.
@@ -88,7 +89,7 @@ func (s *set) make(at *place) {
 	if s.made == burst {
 		return // the rest comes with the next plan, which this one's pods bring about
 	}
-	pod := podutil.FromTemplate(&s.ds.Spec.Template, s.ref, s.ds.Namespace, s.freeName())
+	pod := controllers.PodFromTemplate(&s.ds.Spec.Template, s.ref, s.ds.Namespace, s.freeName())
 	pod.Spec = *s.spec.DeepCopy()
 	pin(&pod.Spec, at.name)
 	if pod.Labels == nil {
@@ -105,7 +106,7 @@ func (s *set) make(at *place) {
 // freeName returns a name that no pod has, another one at each call.
 func (s *set) freeName() string {
 	for {
-		name := podutil.GeneratedName(s.ref, s.view.Revision(), s.made)
+		name := controllers.GeneratedName(s.ref, s.view.Revision(), s.made)
 		s.made++
 		if _, taken := s.view.Get(fsm.Key{Resource: "pods", Namespace: s.ds.Namespace, Name: name}); !taken {
 			return name

@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
-	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // Whatever users, nodes and the order of steps do, the controllers never take a rollout above replicas+maxSurge pods

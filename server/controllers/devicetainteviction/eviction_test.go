@@ -11,7 +11,7 @@ import (
 
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/devicetainteviction"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 const driver = "gpu.example.com"

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/disruption"
 	"github.com/holt-project/holt/server/controllers/replicaset"
-	"github.com/holt-project/holt/server/pdb"
+	"github.com/holt-project/holt/server/objects/pdb"
 )
 
 var app = map[string]string{"app": "web"}

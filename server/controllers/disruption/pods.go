@@ -8,8 +8,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
-	"github.com/holt-project/holt/server/pdb"
+	"github.com/holt-project/holt/server/objects/pdb"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // marked makes a pod dirty that somebody said to be about to disrupt.

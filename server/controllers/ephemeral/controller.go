@@ -10,7 +10,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/controllers/volumeevents"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // New returns the controller. Its keys are pods.
@@ -58,7 +59,7 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 		if c := volumeutil.Claim(v, pod.Namespace, name); c == nil {
 			p.Create(volumeutil.Claims, claimFor(pod, name, volume.Ephemeral.VolumeClaimTemplate))
 		} else if !metav1.IsControlledBy(c, pod) {
-			volumeutil.Tell(v, &p, "ephemeral-volume-controller", volumeutil.Note{Resource: "pods", About: pod,
+			volumeevents.Tell(v, &p, "ephemeral-volume-controller", volumeevents.Note{Resource: "pods", About: pod,
 				Event: controllers.Event{Type: corev1.EventTypeWarning, Reason: "ErrorCreatingClaim", Message: volumeutil.Foreign(pod, c)}})
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // Admission is the step that keeps the record valid, and refuses its deletion. Without the record nodes allow all private

@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 type fixture struct {

@@ -11,8 +11,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/protected"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // collector knows where owners live.

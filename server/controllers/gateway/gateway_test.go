@@ -16,11 +16,11 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/gateway"
+	"github.com/holt-project/holt/server/api/customresources"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/loadbalancer"
 	"github.com/holt-project/holt/server/controllers/portclaim"
-	"github.com/holt-project/holt/server/customresources"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/sites/gatewayapi"
 )

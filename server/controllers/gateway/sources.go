@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/controllers/portclaim"
-	"github.com/holt-project/holt/server/sites/acmestate"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/objects/acmestate"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // follow translates as an agent does. It decodes no route unless a Gateway is Holt's.

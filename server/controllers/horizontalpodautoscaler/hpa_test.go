@@ -18,8 +18,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	hpa "github.com/holt-project/holt/server/controllers/horizontalpodautoscaler"
-	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 var app = map[string]string{"app": "web"}

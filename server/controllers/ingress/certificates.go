@@ -11,8 +11,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/routing"
-	"github.com/holt-project/holt/server/sites/acmestate"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/objects/acmestate"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // checkCertificates finds the reasons for which a CA or a client refuses.

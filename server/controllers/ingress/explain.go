@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 const (

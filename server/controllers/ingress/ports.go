@@ -5,7 +5,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers/portclaim"
-	"github.com/holt-project/holt/server/sites/sitefeed"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // Claims tells load balancers since when Ingresses want their two ports.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/jobutil"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/objects/jobutil"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 const (
@@ -114,7 +114,7 @@ func (m *manager) start(n int) {
 	}
 	if !indexed(m.job) {
 		for range n {
-			m.create(podutil.FromTemplate(&m.job.Spec.Template, m.state.owner(), m.job.Namespace, ""), m.job.Name)
+			m.create(controllers.PodFromTemplate(&m.job.Spec.Template, m.state.owner(), m.job.Namespace, ""), m.job.Name)
 		}
 		return
 	}
@@ -140,7 +140,7 @@ func (m *manager) create(pod *corev1.Pod, base string) {
 	source := m.state.owner()
 	source.Name = base
 	for i := len(m.plan.Changes); pod.Name == ""; i++ {
-		name := podutil.GeneratedName(source, m.state.view.Revision(), i)
+		name := controllers.GeneratedName(source, m.state.view.Revision(), i)
 		if _, taken := m.state.view.Get(fsm.Key{Resource: pods, Namespace: pod.Namespace, Name: name}); !taken {
 			pod.Name = name
 		}
@@ -151,7 +151,7 @@ func (m *manager) create(pod *corev1.Pod, base string) {
 
 // indexedPod makes the pod of an index, and the beginning of its name. It is told how many have failed before it.
 func (m *manager) indexedPod(index int) (*corev1.Pod, string) {
-	pod := podutil.FromTemplate(&m.job.Spec.Template, m.state.owner(), m.job.Namespace, "")
+	pod := controllers.PodFromTemplate(&m.job.Spec.Template, m.state.owner(), m.job.Namespace, "")
 	text := strconv.Itoa(index)
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, batchv1.JobCompletionIndexAnnotation, text)
 	metav1.SetMetaDataLabel(&pod.ObjectMeta, batchv1.JobCompletionIndexAnnotation, text)

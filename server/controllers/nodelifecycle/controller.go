@@ -12,9 +12,9 @@ import (
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
-	"github.com/holt-project/holt/server/failover"
+	"github.com/holt-project/holt/server/objects/failover"
+	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // allNodes is the key of the plan that observes whether any node is ready.

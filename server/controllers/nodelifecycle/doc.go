@@ -6,5 +6,5 @@
 //
 // A pod of a StatefulSet must not run twice. A fenced pod stays until its lost node must have ended it (internal/contract/fence).
 // Its CSI volumes are then marked, so that package attachdetach detaches them at once.
-// A pod that could not be replaced is marked as unfenced, and stays until its node confirms its end (server/failover).
+// A pod that could not be replaced is marked as unfenced, and stays until its node confirms its end (server/objects/failover).
 package nodelifecycle

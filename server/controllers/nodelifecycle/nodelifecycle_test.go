@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // world has the nodes n1 and n2, and a running pod on n1.

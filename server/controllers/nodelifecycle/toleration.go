@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
-	"github.com/holt-project/holt/server/failover"
+	"github.com/holt-project/holt/server/objects/failover"
 )
 
 // maxSeconds is the longest toleration that fits into a time.Duration.

@@ -10,8 +10,9 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/controllers/volumeevents"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 const name = "persistentvolume-controller"
@@ -151,7 +152,7 @@ type recorder struct {
 
 // tell notes an event, once.
 func (r recorder) tell(resource string, obj fsm.Value, kind, reason, message string) {
-	volumeutil.Tell(r.view, r.plan, name, volumeutil.Note{Resource: resource, About: obj,
+	volumeevents.Tell(r.view, r.plan, name, volumeevents.Note{Resource: resource, About: obj,
 		Event: controllers.Event{Type: kind, Reason: reason, Message: message}})
 }
 

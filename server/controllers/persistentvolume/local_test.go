@@ -10,7 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // localClass is a default class for folders.

@@ -15,9 +15,9 @@ import (
 	apiservercel "k8s.io/apiserver/pkg/cel"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/admission/expression"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/kinds/expression"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // burst bounds how many pods one plan creates, so that a mistake in a number does not flood the cluster at once.
@@ -91,7 +91,7 @@ func (r *replicas) scale() {
 	switch {
 	case diff < 0:
 		for _, name := range r.freeNames(min(-diff, r.allowance(), max(0, burst-r.undecided()))) {
-			r.plan.Create("pods", podutil.FromTemplate(&r.rs.Spec.Template, r.ref, r.rs.Namespace, name))
+			r.plan.Create("pods", controllers.PodFromTemplate(&r.rs.Spec.Template, r.ref, r.rs.Namespace, name))
 			r.plan.Report(r.resource, r.stored, corev1.EventTypeNormal, "SuccessfulCreate", "Created pod: "+name)
 		}
 		r.plan.Refused = r.refused
@@ -108,7 +108,7 @@ func (r *replicas) freeNames(n int) []string {
 	names := make([]string, 0, n)
 	taken := map[string]bool{}
 	for i := 0; len(names) < n; i++ {
-		name := podutil.GeneratedName(r.ref, r.view.Revision(), i)
+		name := controllers.GeneratedName(r.ref, r.view.Revision(), i)
 		if _, exists := r.view.Get(fsm.Key{Resource: "pods", Namespace: r.rs.Namespace, Name: name}); !exists && !taken[name] {
 			names, taken[name] = append(names, name), true
 		}

@@ -19,8 +19,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/controllers/podutil"
 	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 var app = map[string]string{"app": "web"}
@@ -167,7 +167,7 @@ func TestNameThatIsTaken(t *testing.T) {
 	rs := ct.Get[*appsv1.ReplicaSet](c, "web")
 	ref := *metav1.NewControllerRef(rs, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))
 	v := c.Store.View()
-	c.Create(ct.Pod(podutil.GeneratedName(ref, v.Revision()+1, 0), nil)) // the first choice of the view after this
+	c.Create(ct.Pod(controllers.GeneratedName(ref, v.Revision()+1, 0), nil)) // the first choice of the view after this
 	loop := c.Loop(replicaset.New())
 	loop.Step()
 	if len(loop.Errs) > 0 || len(active(c)) != 2 {

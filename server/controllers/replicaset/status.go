@@ -13,7 +13,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 func (r *replicas) writeStatus() {

@@ -11,8 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/controllers/volumeevents"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -66,7 +65,7 @@ func create(v fsm.View, p *controllers.Plan, pod *corev1.Pod, index int) {
 	entry := pod.Spec.ResourceClaims[index]
 	o, ok := v.Get(fsm.Key{Resource: templates, Namespace: pod.Namespace, Name: *entry.ResourceClaimTemplateName})
 	if !ok {
-		volumeutil.Tell(v, p, name, volumeutil.Note{Resource: pods, About: pod, Event: controllers.Event{
+		volumeevents.Tell(v, p, name, volumeevents.Note{Resource: pods, About: pod, Event: controllers.Event{
 			Type: corev1.EventTypeWarning, Reason: "FailedResourceClaimCreation",
 			Message: fmt.Sprintf("PodResourceClaim %s: resource claim template %q not found", entry.Name, *entry.ResourceClaimTemplateName)}})
 		return
@@ -80,7 +79,7 @@ func create(v fsm.View, p *controllers.Plan, pod *corev1.Pod, index int) {
 	// The pod's revision stays while a quota refuses the claim, so each refusal counts towards the same Event.
 	revision, _ := strconv.ParseUint(pod.ResourceVersion, 10, 64)
 	for i := index; claim.Name == "" || claimNamed(v, pod.Namespace, claim.Name) != nil; i += len(pod.Spec.ResourceClaims) {
-		claim.Name = podutil.GeneratedName(base, revision, i)
+		claim.Name = controllers.GeneratedName(base, revision, i)
 	}
 	metav1.SetMetaDataAnnotation(&claim.ObjectMeta, resourcev1.PodResourceClaimAnnotation, entry.Name)
 	p.Create(claims, claim)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/quota"
+	"github.com/holt-project/holt/server/objects/quota"
 )
 
 const resource = "resourcequotas"

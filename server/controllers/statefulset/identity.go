@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/controllers/podutil"
+	"github.com/holt-project/holt/server/controllers"
 )
 
 // parse splits a pod's name into that of its StatefulSet and its number; -1 if it has none.
@@ -73,7 +73,7 @@ func (s *set) versionOf(n int) version {
 // newPod makes the pod of a number.
 func (s *set) newPod(n int) *corev1.Pod {
 	v := s.versionOf(n)
-	pod := podutil.FromTemplate(v.template, s.ref, s.sts.Namespace, s.sts.Name+"-"+strconv.Itoa(n))
+	pod := controllers.PodFromTemplate(v.template, s.ref, s.sts.Namespace, s.sts.Name+"-"+strconv.Itoa(n))
 	wear(pod, n)
 	pod.Labels[appsv1.StatefulSetRevisionLabel] = revisionLabel(v.name)
 	pod.Spec.Hostname, pod.Spec.Subdomain = pod.Name, s.sts.Spec.ServiceName

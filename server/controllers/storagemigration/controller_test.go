@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 func newMigration(name, group, resource string) *migration {

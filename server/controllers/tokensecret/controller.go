@@ -8,9 +8,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/clusterkeys"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/protected"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
+	"github.com/holt-project/holt/server/objects/protected"
 )
 
 const (

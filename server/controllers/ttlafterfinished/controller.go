@@ -8,8 +8,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/jobutil"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/jobutil"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/podutil"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // NewClaims returns the controller of claims.

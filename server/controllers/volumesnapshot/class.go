@@ -9,8 +9,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
-	"github.com/holt-project/holt/server/volumesnapshotapi"
+	"github.com/holt-project/holt/server/objects/volumesnapshotapi"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 type class = snapshotv1.VolumeSnapshotClass

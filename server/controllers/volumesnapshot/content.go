@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // roomPause is the time after which a content looks again for room on its node.

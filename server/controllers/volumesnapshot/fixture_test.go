@@ -15,13 +15,13 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/bundle/bundletest"
+	"github.com/holt-project/holt/server/api/customresources"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
-	"github.com/holt-project/holt/server/customresources"
+	"github.com/holt-project/holt/server/controllers/controllertest/bundletest"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/volumesnapshotapi"
+	"github.com/holt-project/holt/server/objects/volumesnapshotapi"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 const (

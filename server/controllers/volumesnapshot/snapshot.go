@@ -15,8 +15,8 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 type snapshot = snapshotv1.VolumeSnapshot

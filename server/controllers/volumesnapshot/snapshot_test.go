@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 type claim = corev1.PersistentVolumeClaim

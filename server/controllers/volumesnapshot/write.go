@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/controllers/volumeutil"
+	"github.com/holt-project/holt/server/controllers/volumeevents"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -75,7 +75,7 @@ func fields(typed any) map[string]any {
 
 // tell notes an Event about the plan's object, once.
 func (p *planner) tell(kind, reason, message string) {
-	volumeutil.Tell(p.view, &p.Plan, name, volumeutil.Note{Resource: p.key.Resource, About: p.stored(p.key),
+	volumeevents.Tell(p.view, &p.Plan, name, volumeevents.Note{Resource: p.key.Resource, About: p.stored(p.key),
 		Event: controllers.Event{Type: kind, Reason: reason, Message: message}})
 }
 

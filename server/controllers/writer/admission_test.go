@@ -15,7 +15,7 @@ import (
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/writer"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/managedfields"
+	"github.com/holt-project/holt/server/objects/managedfields"
 )
 
 // TestAdmissionLearnsWhatBecameOfIt has one creation of each fate, all in one batch but the lost one.

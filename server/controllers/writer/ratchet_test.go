@@ -13,7 +13,7 @@ import (
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/replicaset"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // storeUnchecked changes a stored object without validation, as an earlier release could.

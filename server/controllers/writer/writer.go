@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/managedfields"
-	"github.com/holt-project/holt/server/writepath"
+	"github.com/holt-project/holt/server/objects/managedfields"
+	"github.com/holt-project/holt/server/objects/writepath"
 )
 
 // manager is the field manager of all controllers. Other tools know this name.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/holt-project/holt/server/celguard"
+	"github.com/holt-project/holt/server/kinds/celguard"
 )
 
 // Go's regular expressions do not backtrack, but a match can take the pattern's size times the string's length.

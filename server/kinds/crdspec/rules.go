@@ -16,7 +16,7 @@ import (
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/server/celguard"
+	"github.com/holt-project/holt/server/kinds/celguard"
 )
 
 // Kubernetes' limits on the estimated cost of one expression, and of all expressions of a schema.

@@ -18,7 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/celguard"
+	"github.com/holt-project/holt/server/kinds/celguard"
 )
 
 // mostSelectors bounds the compiled CEL expressions in memory.

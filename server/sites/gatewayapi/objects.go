@@ -9,8 +9,8 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/internal/sites/gateway"
-	"github.com/holt-project/holt/server/bundle"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/bundle"
 )
 
 //go:embed definitions/*.bin

@@ -3,7 +3,7 @@ package gatewayapi
 import (
 	"testing"
 
-	"github.com/holt-project/holt/server/bundle/bundletest"
+	"github.com/holt-project/holt/server/controllers/controllertest/bundletest"
 )
 
 func TestDefinitionsAreThoseOfTheModule(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 const (

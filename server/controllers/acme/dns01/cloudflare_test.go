@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 type cloudflareRecord struct {

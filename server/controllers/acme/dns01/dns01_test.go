@@ -11,7 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/holt-project/holt/server/sites/acmestate"
+	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 // offline returns a client whose questions go to a function. That gets "SERVER TYPE NAME", and returns lines of a zone file.

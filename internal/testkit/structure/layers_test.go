@@ -1,0 +1,63 @@
+package structure
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// serverLayers lists the directories of server/ from the bottom up. Each may import only those before it.
+var serverLayers = []string{
+	"kinds", "objects", "consensus", "auth", "audit", "transport", "admission", "controllers", "scheduler", "api",
+	"sites", "cluster", "backup", "registry", "diagnosis", "monitoring", "console",
+}
+
+var layerRules = []rule{
+	{
+		name: "the server's directories form layers",
+		why: "a reader can learn the server from the bottom up only if its directories have no import cycle. Move the shared code " +
+			"to a lower layer, or declare an interface and let server.go wire it. server/doc.go describes the layers.",
+		check: upwardImports,
+		sample: map[string]string{
+			"server/server.go":          importing("HOLT/server/console/port"),
+			"server/api/a.go":           importing("HOLT/server/kinds", "HOLT/server/api/storage", "HOLT/server/cluster/keyring"),
+			"server/api/a_test.go":      importing("HOLT/server/cluster/keyring"),
+			"server/somethingnew/a.go":  source(),
+			"server/objects/quota/a.go": importing("HOLT/fsm"),
+		},
+		want: []string{
+			"server/api/a.go:7: api imports cluster, which is a higher layer",
+			"server/somethingnew/a.go: somethingnew is not in serverLayers",
+		},
+	},
+}
+
+func upwardImports(tr *tree) []string {
+	var out []string
+	for _, f := range tr.files {
+		own, inServer := layerOf(f.dir)
+		if !inServer || f.test() {
+			continue
+		}
+		height := slices.Index(serverLayers, own)
+		if height < 0 {
+			out = append(out, fmt.Sprintf("%s: %s is not in serverLayers", f.path, own))
+			continue
+		}
+		for _, spec := range f.ast.Imports {
+			dir, isLocal := local(importPath(spec))
+			other, inServer := layerOf(dir)
+			if isLocal && inServer && slices.Index(serverLayers, other) > height {
+				out = append(out, fmt.Sprintf("%s: %s imports %s, which is a higher layer", tr.at(spec.Pos()), own, other))
+			}
+		}
+	}
+	return out
+}
+
+// layerOf returns "api" for server/api and for everything below it.
+func layerOf(dir string) (layer string, inServer bool) {
+	rest, inServer := strings.CutPrefix(dir, "server/")
+	layer, _, _ = strings.Cut(rest, "/")
+	return layer, inServer
+}

@@ -1,0 +1,84 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/objects/podutil"
+)
+
+// effects compares a fork before and after a plan, as far as the user may read it.
+type effects struct {
+	parts         Parts
+	user          auth.User
+	before, after fsm.View
+	endReasons    map[types.UID]string
+}
+
+func (e effects) addTo(ctx context.Context, r *Report, refusals map[fsm.Key]error) {
+	for _, p := range e.pods() {
+		if e.mayList(ctx, "pods", p.Namespace) {
+			r.Pods = append(r.Pods, p)
+		}
+	}
+	for _, key := range sortedKeys(refusals) {
+		// After a real apply the user would read the reason in an Event.
+		if k := e.parts.Kinds.ByStore(key.Resource); k != nil && e.mayList(ctx, "events", key.Namespace) {
+			r.Blocked = append(r.Blocked, Object{Kind: k.GVK.Kind, Namespace: key.Namespace, Name: key.Name, Action: Refused, Reason: refusals[key].Error()})
+		}
+	}
+	// The note depends only on rights, so it does not reveal whether anything is left out.
+	if !e.mayList(ctx, "pods", "") || !e.mayList(ctx, "events", "") {
+		r.Notes = append(r.Notes, "pods are shown only where you may list pods, and blocked workloads only where you may list events")
+	}
+}
+
+func (e effects) mayList(ctx context.Context, resource, namespace string) bool {
+	allowed, _ := e.parts.Authz.Authorize(ctx, auth.Attributes{User: e.user, Verb: "list", ResourceRequest: true, Version: "v1",
+		Resource: resource, Namespace: namespace})
+	return allowed
+}
+
+func (e effects) pods() (pods []Pod) {
+	for o := range e.before.List("pods", "") {
+		pod, next := o.Value.(*corev1.Pod), samePod(e.after, o)
+		if podutil.Active(pod) && (next == nil || !podutil.Active(next)) {
+			pods = append(pods, Pod{pod.Namespace, pod.Name, End, pod.Spec.NodeName, e.endReasons[pod.UID]})
+		}
+	}
+	for o := range e.after.List("pods", "") {
+		switch pod, old := o.Value.(*corev1.Pod), samePod(e.before, o); {
+		case !podutil.Active(pod):
+		case old == nil:
+			pods = append(pods, newPod(pod))
+		case old.Spec.NodeName != pod.Spec.NodeName:
+			pods = append(pods, Pod{pod.Namespace, pod.Name, Place, pod.Spec.NodeName, ""})
+		}
+	}
+	slices.SortFunc(pods, func(a, b Pod) int {
+		return cmp.Or(cmp.Compare(a.Action, b.Action), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name),
+			cmp.Compare(a.Node, b.Node), cmp.Compare(a.Reason, b.Reason))
+	})
+	return pods
+}
+
+func newPod(pod *corev1.Pod) Pod {
+	p := Pod{pod.Namespace, pod.Name, Create, pod.Spec.NodeName, ""}
+	if pod.GenerateName != "" && pod.Labels[appsv1.StatefulSetPodNameLabel] == "" {
+		p.Name = pod.GenerateName + "*"
+	}
+	if p.Node == "" {
+		p.Action, p.Reason = Wait, "the scheduler "+pod.Spec.SchedulerName+" has not bound it in the plan"
+		if c := podutil.Condition(pod, corev1.PodScheduled); c != nil {
+			p.Reason = c.Message
+		}
+	}
+	return p
+}

@@ -1,0 +1,147 @@
+package plan
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/transport/admin"
+)
+
+// Path takes a Request by POST, and answers with a Report.
+const Path = "/holt/v1/plan"
+
+// The bounds of plans.
+const (
+	// MaxRequest is the size of a Request, in bytes.
+	MaxRequest = 16 << 20
+	maxObjects = 5000
+	maxPlans   = 2 // at once on a server, and one for each user
+	maxWrites  = 50_000
+	maxBytes   = 64 << 20 // of new objects, of events, and of the objects that a report compares
+	timeLimit  = time.Minute
+)
+
+var (
+	errTooLarge = fmt.Errorf("the plan stopped at %d writes or %d MiB: plan fewer objects or replicas", maxWrites, maxBytes>>20)
+	errTooSlow  = fmt.Errorf("the plan stopped after %s: plan fewer objects or replicas, and look for slow webhooks", timeLimit)
+)
+
+// Handler serves plans. Any server can answer.
+type Handler struct {
+	Store     *fsm.Store
+	Linearize func(context.Context) error
+	// Wire makes the parts of a server anew for a fork.
+	Wire func(*fsm.Store, *Log) (Parts, error)
+
+	mu    sync.Mutex
+	users []string // with a plan under way; guarded by mu
+}
+
+// Serve answers the request of an authenticated user.
+func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
+	if r.Method != http.MethodPost {
+		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only POST is possible here")
+		return
+	}
+	if !h.enter(user.Name) {
+		w.Header().Set("Retry-After", "1")
+		admin.WriteStatus(w, http.StatusTooManyRequests, "other plans are under way: try again in a moment")
+		return
+	}
+	defer h.leave(user.Name)
+	ctx, cancel := context.WithTimeoutCause(r.Context(), timeLimit, errTooSlow)
+	defer cancel()
+	// A slow client must not keep its place. Both calls fail only on a closed connection.
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Now().Add(2 * timeLimit))
+	_ = control.SetWriteDeadline(time.Now().Add(2 * timeLimit))
+	req, err := readRequest(w, r)
+	if err != nil {
+		admin.WriteStatus(w, http.StatusBadRequest, "the request cannot be read: "+err.Error())
+		return
+	}
+	report, err := h.plan(ctx, req, user)
+	if err != nil {
+		admin.Errors{}.Write(w, err)
+		return
+	}
+	admin.WriteJSON(w, http.StatusOK, report)
+}
+
+func readRequest(w http.ResponseWriter, r *http.Request) (Request, error) {
+	var body struct {
+		Request
+		Objects [maxObjects + 1]json.RawMessage `json:"objects"` // the decoder drops what an array has no room for
+	}
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, MaxRequest)).Decode(&body)
+	req := body.Request
+	for _, raw := range body.Objects[:] {
+		if raw != nil {
+			req.Objects = append(req.Objects, raw)
+		}
+	}
+	if max(len(req.Objects), len(req.Replace), len(req.Adopt)) > maxObjects {
+		err = fmt.Errorf("it has more than %d objects: plan them in parts", maxObjects)
+	}
+	return req, err
+}
+
+func (h *Handler) enter(user string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.users) == maxPlans || slices.Contains(h.users, user) {
+		return false
+	}
+	h.users = append(h.users, user)
+	return true
+}
+
+func (h *Handler) leave(user string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.users = slices.DeleteFunc(h.users, func(name string) bool { return name == user })
+}
+
+func (h *Handler) plan(ctx context.Context, req Request, user auth.User) (*Report, error) {
+	if err := h.Linearize(ctx); err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	store := fsm.Fork(h.Store, maxWrites, maxBytes)
+	before, log := store.View(), &Log{store: store, stop: stop}
+	parts, err := h.Wire(store, log)
+	if err != nil {
+		return nil, err
+	}
+	parts.Admission.Dynamic = dryRun{parts.Admission.Dynamic}
+	client, err := newApplier(parts, log, user, req)
+	if err != nil {
+		return nil, err
+	}
+	sim, err := newSimulation(parts, log)
+	if err != nil {
+		return nil, err
+	}
+	report := &Report{Revision: before.Revision(), Objects: []Object{}, Pods: []Pod{}}
+	for o := range client.results(ctx) {
+		if ctx.Err() != nil {
+			break
+		}
+		report.Objects = append(report.Objects, o)
+		sim.applied(ctx, o)
+	}
+	sim.finish(ctx)
+	if ctx.Err() != nil {
+		report.Incomplete = context.Cause(ctx).Error()
+	}
+	effects{parts, user, before, store.View(), sim.agents.endReasons}.addTo(context.WithoutCancel(ctx), report, sim.refusals())
+	return report, nil
+}

@@ -1,0 +1,99 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/transport/peers"
+)
+
+// endpointsInterval is how often the API's endpoints are compared with the members. A change in gossip triggers it sooner.
+const endpointsInterval = 10 * time.Second
+
+// EndpointsKey is the key of the API's EndpointSlice.
+var EndpointsKey = fsm.Key{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService}
+
+// KeepEndpoints keeps the API's EndpointSlice equal to the live servers. It also restores deleted bootstrap objects,
+// such as the API's Service. self is this server's name.
+func (b *Bootstrapper) KeepEndpoints(ctx context.Context, self string, pool *gossip.Pool) {
+	alive := peers.ServerAlive(pool)
+	e := apiEndpoints{objects: b.objects, family: dualstack.Family(b.cfg.ServiceIP), port: b.cfg.Port, members: b.cfg.Raft.Members,
+		alive: func(name string) bool { return name == self || alive(name) }, noHistory: b.cfg.NoHistory}
+	for ctx.Err() == nil {
+		changed := pool.Changed()
+		if err := errors.Join(b.ensure(ctx), e.write(ctx)); err != nil && ctx.Err() == nil {
+			b.cfg.Log.Warn("the endpoints of the API could not be written", "error", err)
+		}
+		select {
+		case <-changed:
+		case <-time.After(endpointsInterval):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// apiEndpoints writes the EndpointSlice of the API's Service.
+type apiEndpoints struct {
+	objects   systemObjects
+	family    corev1.IPFamily
+	port      int32
+	members   func() []consensus.Member
+	alive     func(server string) bool
+	noHistory bool
+}
+
+func (e apiEndpoints) write(ctx context.Context) error {
+	want := e.wanted()
+	old, exists := e.objects.view().Get(e.objects.key(want))
+	if exists {
+		next := old.Value.DeepCopyObject().(*discoveryv1.EndpointSlice)
+		if equality.Semantic.DeepEqual(next.Endpoints, want.Endpoints) && equality.Semantic.DeepEqual(next.Ports, want.Ports) &&
+			next.Labels[podlogs.OffLabel] == want.Labels[podlogs.OffLabel] {
+			return nil
+		}
+		next.Endpoints, next.Ports = want.Endpoints, want.Ports
+		delete(next.Labels, podlogs.OffLabel)
+		next.Labels = labels.Merge(next.Labels, want.Labels)
+		want = next
+	}
+	op, err := e.objects.putOp(old, want)
+	if err != nil {
+		return err
+	}
+	return e.objects.write(ctx, op)
+}
+
+func (e apiEndpoints) wanted() *discoveryv1.EndpointSlice {
+	name, port, protocol, ready := "https", e.port, corev1.ProtocolTCP, true
+	slice := &discoveryv1.EndpointSlice{
+		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: apiService,
+			Labels: map[string]string{discoveryv1.LabelServiceName: apiService}},
+		AddressType: discoveryv1.AddressType(e.family),
+		Ports:       []discoveryv1.EndpointPort{{Name: &name, Port: &port, Protocol: &protocol}},
+	}
+	if e.noHistory {
+		slice.Labels[podlogs.OffLabel] = "true"
+	}
+	for _, m := range e.members() {
+		if e.alive(m.Name) {
+			slice.Endpoints = append(slice.Endpoints, discoveryv1.Endpoint{
+				Addresses: []string{peers.Host(m.Address)}, Conditions: discoveryv1.EndpointConditions{Ready: &ready}})
+		}
+	}
+	slices.SortFunc(slice.Endpoints, func(a, b discoveryv1.Endpoint) int { return cmp.Compare(a.Addresses[0], b.Addresses[0]) })
+	return slice
+}

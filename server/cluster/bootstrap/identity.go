@@ -1,0 +1,28 @@
+package bootstrap
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/cluster/membership"
+	"github.com/holt-project/holt/server/objects/protected"
+)
+
+// ClusterIdentity selects the objects that a restore keeps. Without them nodes could neither find nor trust the
+// servers, and revoked tokens, revoked certificates and removed servers would be valid again.
+var ClusterIdentity = []fsm.Selection{
+	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-cluster"},
+	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-front-proxy"},
+	KeyListing,
+	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-service-account-keys"},
+	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-token-", Prefix: true},
+	{Resource: "secrets", Namespace: membership.Namespace, Name: auth.RevokedPrefix, Prefix: true},
+	{Resource: "configmaps", Namespace: membership.Namespace, Name: "holt-removed-", Prefix: true},
+	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.ConsoleOpen.Name}, // a restore opens no port
+	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},
+	{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService},
+}
+
+// KeyListing selects the Secret that lists the IDs of the encryption keys.
+var KeyListing = fsm.Selection{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-keyring"}

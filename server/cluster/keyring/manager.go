@@ -1,0 +1,227 @@
+package keyring
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/transport/admin"
+)
+
+// The pause before a failed step is tried again grows from the first to the second.
+const (
+	minRetry = 200 * time.Millisecond
+	maxRetry = 5 * time.Second
+)
+
+// Errors of Rotate and Drop; compare with errors.Is.
+var (
+	// ErrUnavailable says that the change could not be made now. Nothing was changed, unless consensus says otherwise.
+	ErrUnavailable = errors.New("the key ring cannot be changed now")
+	// ErrNeeded says that a key cannot be dropped, because it is in use or may be.
+	ErrNeeded = errors.New("the key is still needed")
+	// ErrUnknown says that the cluster has no such key.
+	ErrUnknown = errors.New("the cluster has no such key")
+)
+
+// Store is this server's copy of the state.
+type Store interface {
+	View() fsm.View
+	WaitChange(ctx context.Context, revision uint64, resources ...string) error
+}
+
+// Cluster is the Raft group.
+type Cluster interface {
+	Linearize(ctx context.Context) error
+	Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error)
+	Members() []consensus.Member
+	Leader() (name, address string, self bool)
+}
+
+// Disk is what this server keeps, sealed with the ring.
+type Disk interface {
+	// KeysNeeded returns the keys without which the disk cannot be read; perhaps more, never fewer.
+	KeysNeeded() ([]string, error)
+	// Reseal seals with the primary key what is sealed with others.
+	Reseal(ctx context.Context) error
+}
+
+// Config is what a Manager works with.
+type Config struct {
+	// Name is this server's.
+	Name string
+	// Path is the ring file.
+	Path string
+	// Keys is the ring that the disk is sealed with. Only the Manager swaps it.
+	Keys    *encryption.Holder
+	Store   Store
+	Cluster Cluster
+	Disk    Disk
+	// Encode makes the stored form of a Secret.
+	Encode func(fsm.Value) ([]byte, error)
+	// Transport reaches the other servers, with this server's certificate.
+	Transport http.RoundTripper
+	// Forwarder has the leader carry out changes of the ring.
+	Forwarder admin.Forwarder
+	Log       *slog.Logger
+}
+
+// Manager keeps a server's key ring as the cluster lists it.
+type Manager struct {
+	Config
+	peers peers
+
+	// changes is held while the ring is changed: in the file first, then in Keys.
+	changes sync.Mutex
+	settled uint64 // the listing's revision that this server has followed to the end; Run's own
+}
+
+// New makes a Manager. Run makes it work.
+func New(c Config) *Manager {
+	return &Manager{Config: c, peers: peers{client: &http.Client{Transport: c.Transport, Timeout: peerTimeout}}}
+}
+
+// Run follows the listing until ctx ends. It begins when this server has caught up with the others: an old listing,
+// replayed, must not bring back an old key.
+func (m *Manager) Run(ctx context.Context) {
+	defer m.peers.client.CloseIdleConnections()
+	m.retry(ctx, m.Cluster.Linearize)
+	for ctx.Err() == nil {
+		seen := m.Store.View().Revision()
+		m.retry(ctx, m.follow)
+		_ = m.Store.WaitChange(ctx, seen, secretKey.Resource) // it fails with ctx only
+	}
+}
+
+// retry does a step until it succeeds or ctx ends. A change of Secrets cuts the pause short.
+func (m *Manager) retry(ctx context.Context, step func(context.Context) error) {
+	for pause := minRetry; ctx.Err() == nil; pause = min(2*pause, maxRetry) {
+		seen := m.Store.View().Revision()
+		err := step(ctx)
+		if err == nil {
+			return
+		}
+		m.report(ctx, err, pause)
+		wait, cancel := context.WithTimeout(ctx, pause)
+		_ = m.Store.WaitChange(wait, seen, secretKey.Resource) // it fails with wait only
+		cancel()
+	}
+}
+
+// report warns of what does not end by itself.
+func (m *Manager) report(ctx context.Context, err error, pause time.Duration) {
+	level := slog.LevelDebug
+	if pause == maxRetry {
+		level = slog.LevelWarn
+	}
+	m.Log.Log(ctx, level, "the key ring is not as the cluster lists it yet; it is tried again", "error", err)
+}
+
+// follow makes this server's ring and disk what the listing says.
+func (m *Manager) follow(ctx context.Context) error {
+	l := load(m.Store.View())
+	if l.secret == nil || l.revision == m.settled {
+		return nil
+	}
+	all, err := m.adopt(ctx, l)
+	if err != nil {
+		return err
+	}
+	if len(l.Listing) == 0 || !m.Keys.Ring().Has(l.Listing[0].ID) {
+		return m.relist(ctx, l, all)
+	}
+	needed, err := m.reseal(ctx)
+	if err != nil {
+		return err
+	}
+	if err := m.prune(l, needed); err != nil {
+		return err
+	}
+	if len(needed) > 1 {
+		return fmt.Errorf("something is still sealed with one of the keys %v", needed)
+	}
+	m.settled = l.revision
+	return nil
+}
+
+// adopt takes the listed keys into the ring, in their order. all is false if a server could not be asked for one.
+func (m *Manager) adopt(ctx context.Context, l listed) (all bool, err error) {
+	wanted := slices.DeleteFunc(l.IDs(), m.Keys.Ring().Has)
+	fetched, all := m.peers.rings(ctx, m.others(), wanted)
+	return all, m.change(func(ring encryption.Ring) (encryption.Ring, error) {
+		ring, err := ring.With(fetched)
+		return ring.First(l.IDs()...), err
+	})
+}
+
+// relist makes the leader list its own ring when no server has the listed primary key: that is lost, or the state was
+// restored from a backup of another time. Nothing is sealed with a key that no server has.
+func (m *Manager) relist(ctx context.Context, l listed, all bool) error {
+	_, _, self := m.Cluster.Leader()
+	if !all || !self {
+		return fmt.Errorf("no server that answers has the listed primary key; listed are %v", l.IDs())
+	}
+	own := ListingOf(m.Keys.Ring())
+	m.Log.Warn("no server has the listed primary key; this server's keys are listed instead", "listed", l.IDs(), "own", own.IDs())
+	return m.propose(ctx, l, own)
+}
+
+// reseal seals anew what is sealed with another key than the primary one, and returns the keys that are needed then.
+func (m *Manager) reseal(ctx context.Context) ([]string, error) {
+	needed, err := m.Disk.KeysNeeded()
+	if err != nil || len(needed) <= 1 {
+		return needed, err
+	}
+	began := time.Now()
+	if err := m.Disk.Reseal(ctx); err != nil {
+		return nil, err
+	}
+	m.Log.Info("what this server keeps is sealed anew", "key", m.Keys.Ring().Primary(), "took", time.Since(began))
+	return m.Disk.KeysNeeded()
+}
+
+// prune takes out of the ring what is neither listed nor needed. A key that is newer than the listed ones may be about
+// to be listed.
+func (m *Manager) prune(l listed, needed []string) error {
+	return m.change(func(ring encryption.Ring) (encryption.Ring, error) {
+		var keep []string
+		for _, key := range ring.Keys() {
+			if l.has(key.ID) || slices.Contains(needed, key.ID) || key.Created.After(l.Listing[0].Created) {
+				keep = append(keep, key.ID)
+			}
+		}
+		return ring.Only(keep...), nil
+	})
+}
+
+// change makes next of the ring: in the file first, so that nothing is sealed with a key that could be lost.
+func (m *Manager) change(next func(encryption.Ring) (encryption.Ring, error)) error {
+	m.changes.Lock()
+	defer m.changes.Unlock()
+	return m.changeLocked(next)
+}
+
+func (m *Manager) changeLocked(next func(encryption.Ring) (encryption.Ring, error)) error {
+	present := m.Keys.Ring()
+	ring, err := next(present)
+	if err != nil || ring.Equal(present) {
+		return err
+	}
+	if err := save(m.Path, ring); err != nil {
+		return err
+	}
+	m.Keys.Swap(ring)
+	return nil
+}
+
+func (m *Manager) others() []consensus.Member {
+	return slices.DeleteFunc(m.Cluster.Members(), func(member consensus.Member) bool { return member.Name == m.Name })
+}

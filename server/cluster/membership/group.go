@@ -1,0 +1,239 @@
+package membership
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/transport/admin"
+)
+
+const (
+	// changeTimeout bounds a removal or a transfer on the leader.
+	changeTimeout = 10 * time.Second
+	// electionWait is how long a list waits for a leader to be known. It checks every electionPoll.
+	electionWait = 2 * time.Second
+	electionPoll = 100 * time.Millisecond
+)
+
+// Observer tells how the members are.
+type Observer interface {
+	Members() []consensus.Member
+	Observe(ctx context.Context) []consensus.Observed
+	// Leader returns the leader's name and address, and whether this server leads.
+	Leader() (name, address string, self bool)
+}
+
+// Changer changes the leader and the members. Its methods fail with consensus.ErrNotLeader on a server that does not lead.
+type Changer interface {
+	Transfer(ctx context.Context, name string) error
+	Removable(ctx context.Context, name string) error
+	Remove(ctx context.Context, name string) error
+}
+
+var errNeeded = errors.New("the cluster still needs the server")
+
+// Group lets administrators list and remove servers and transfer leadership. Any server lists the members itself, and
+// forwards changes to the leader.
+type Group struct {
+	// Needed, unless nil, fails if the cluster would lose data with the server. A removal by force ignores it.
+	Needed func(ctx context.Context, name string) error
+
+	observe Observer
+	change  Changer
+	// remember keeps that a member was removed on purpose.
+	remember func(context.Context, consensus.Member) error
+	// allow authorizes a request.
+	allow     func(*http.Request) bool
+	forwarder admin.Forwarder
+	log       *slog.Logger
+}
+
+// NewGroup makes a Group. remember records that an administrator has removed a member. allow accepts administrators and
+// forwarding servers.
+func NewGroup(o Observer, c Changer, remember func(context.Context, consensus.Member) error, allow func(*http.Request) bool,
+	forwarder admin.Forwarder, log *slog.Logger) *Group {
+	return &Group{nil, o, c, remember, allow, forwarder, log}
+}
+
+// Handler serves all of it, and join at the place where servers ask to become members.
+func (g *Group) Handler(admit http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("POST "+join.PathMembers, admit)
+	mux.HandleFunc("GET "+join.PathMembers, g.list)
+	mux.HandleFunc("DELETE "+join.PathMembers+"/{name}", func(w http.ResponseWriter, r *http.Request) {
+		name, force := r.PathValue("name"), r.URL.Query().Get("force") == "true"
+		g.onLeader(w, r, nil, func(ctx context.Context) (any, error) { return struct{}{}, g.remove(ctx, name, force) })
+	})
+	mux.HandleFunc("POST "+join.PathMembers+"/transfer", g.transfer)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !g.allow(r) {
+			admin.WriteStatus(w, http.StatusForbidden, "only an administrator may ask about the servers")
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+// MemberList is the answer to GET.
+type MemberList struct {
+	// Leader is the leader's name; empty if the asked server knows none.
+	Leader  string         `json:"leader"`
+	Members []MemberStatus `json:"members"`
+}
+
+// MemberStatus is one server.
+type MemberStatus struct {
+	Name    string `json:"name"`
+	ID      string `json:"id"`
+	Address string `json:"address"`
+	Role    string `json:"role"` // leader, voter or non-voter
+	// Alive means that the member answers the asked server. Otherwise the following fields are zero.
+	Alive bool `json:"alive"`
+	// LastIndex is its last entry, AppliedIndex the last that it has applied, and Lag how many more the most advanced
+	// server has.
+	LastIndex    uint64 `json:"lastIndex"`
+	AppliedIndex uint64 `json:"appliedIndex"`
+	Lag          uint64 `json:"lag"`
+	// Revision and Digest describe the member's state.
+	Revision uint64 `json:"revision"`
+	Digest   string `json:"digest"`
+	// Capabilities are its formats and kinds. A server of release v0.1.0 does not report them.
+	Capabilities *consensus.Capabilities `json:"capabilities,omitempty"`
+}
+
+func (g *Group) list(w http.ResponseWriter, r *http.Request) {
+	var l MemberList
+	l.Leader = g.awaitLeader(r.Context())
+	observed := g.observe.Observe(r.Context())
+	var last uint64
+	for _, o := range observed {
+		if o.Health != nil {
+			last = max(last, o.Health.Last)
+		}
+	}
+	for _, o := range observed {
+		m := MemberStatus{Name: o.Name, ID: o.ID, Address: o.Address, Role: "non-voter", Alive: o.Health != nil}
+		switch {
+		case o.Leader:
+			m.Role = "leader"
+		case o.Voter:
+			m.Role = "voter"
+		}
+		if h := o.Health; h != nil {
+			m.LastIndex, m.AppliedIndex, m.Revision, m.Digest = h.Last, h.Applied, h.Revision, h.Digest
+			m.Capabilities = h.Capabilities
+			m.Lag = last - min(last, h.Applied)
+		}
+		l.Members = append(l.Members, m)
+	}
+	admin.WriteJSON(w, http.StatusOK, l)
+}
+
+// awaitLeader names the leader. During an election it waits for its end, if that comes soon.
+func (g *Group) awaitLeader(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
+	defer cancel()
+	for {
+		if name, _, _ := g.observe.Leader(); name != "" {
+			return name
+		}
+		if !sleep.For(ctx, electionPoll) {
+			return ""
+		}
+	}
+}
+
+// TransferRequest is the body of a transfer; an empty To lets the leader choose. Transferred is its answer.
+type (
+	TransferRequest struct {
+		To string `json:"to"`
+	}
+	Transferred struct {
+		Leader string `json:"leader"` // empty if it is not known yet
+	}
+)
+
+func (g *Group) transfer(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
+	var req TransferRequest
+	if err == nil && len(body) > 0 {
+		err = json.Unmarshal(body, &req)
+	}
+	if err != nil {
+		admin.WriteStatus(w, http.StatusBadRequest, `the body must be empty or {"to": "NAME"}: `+err.Error())
+		return
+	}
+	g.onLeader(w, r, body, func(ctx context.Context) (any, error) {
+		if name, _, _ := g.observe.Leader(); name != "" && name == req.To {
+			return Transferred{name}, nil // it leads already
+		}
+		if err := g.change.Transfer(ctx, req.To); err != nil {
+			return nil, err
+		}
+		name, _, _ := g.observe.Leader()
+		return Transferred{name}, nil
+	})
+}
+
+// remove takes a member out. A leader that is to be removed transfers leadership, and the next leader removes it.
+func (g *Group) remove(ctx context.Context, name string, force bool) error {
+	err := g.change.Removable(ctx, name)
+	if force && errors.Is(err, consensus.ErrQuorumAtRisk) {
+		g.log.Warn("a server is removed by force", "server", name, "error", err)
+		err = nil
+	}
+	if err != nil {
+		return err
+	}
+	if g.Needed != nil && !force {
+		if err := g.Needed(ctx, name); err != nil {
+			return fmt.Errorf("%w: %w", errNeeded, err)
+		}
+	}
+	for _, m := range g.observe.Members() {
+		if m.Name != name {
+			continue
+		}
+		if leader, _, self := g.observe.Leader(); self && leader == name {
+			if err := g.change.Transfer(ctx, ""); err != nil {
+				return err
+			}
+			return consensus.ErrNotLeader
+		}
+		// The removal is recorded first, or the server could join again in between. If Remove fails, the administrator
+		// repeats the request.
+		if err := g.remember(ctx, m); err != nil {
+			return err
+		}
+	}
+	return g.change.Remove(ctx, name)
+}
+
+// onLeader responds with the result of do on the leader.
+func (g *Group) onLeader(w http.ResponseWriter, r *http.Request, body []byte, do func(context.Context) (any, error)) {
+	g.forwarder.OnLeader(w, r, bytes.NewReader(body), groupErrors, func(ctx context.Context, _ io.Reader) (any, error) {
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+		defer cancel()
+		return do(ctx)
+	})
+}
+
+var groupErrors = admin.Errors{
+	{Err: consensus.ErrNotMember, Code: http.StatusNotFound, Advice: "holt member list shows them"},
+	{Err: consensus.ErrLastVoter, Code: http.StatusConflict, Advice: "let another server join first"},
+	{Err: consensus.ErrQuorumAtRisk, Code: http.StatusConflict,
+		Advice: "start the servers that do not answer, or remove those first; --force removes it all the same"},
+	{Err: errNeeded, Code: http.StatusConflict, Advice: "wait until holt status names no server that lacks images; --force removes it all the same"},
+	{Err: consensus.ErrNoTransferTarget, Code: http.StatusConflict, Advice: "holt member list shows which servers vote and live"},
+	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "look at holt member list before you repeat it"},
+}

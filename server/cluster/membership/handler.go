@@ -1,0 +1,259 @@
+package membership
+
+import (
+	"context"
+	"crypto/subtle"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
+	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/peers"
+)
+
+// maxRequest bounds the body of a request to join, in bytes.
+const maxRequest = 64 << 10
+
+// State is what the handler reads.
+type State interface {
+	View() fsm.View
+	Linearize(ctx context.Context) error
+}
+
+// Handler answers the requests of nodes that want to join.
+type Handler struct {
+	// VirtualIP and TLSSANs lead clients to the API. kubectl trusts any certificate of the CA for them, so an agent gets
+	// neither the virtual IP nor the DNS names.
+	VirtualIP netip.Addr
+	TLSSANs   []string
+
+	state State
+	// alive reports whether a node of the role and name lives already. It may ask that node.
+	alive func(ctx context.Context, role, name string) bool
+	// servers lists all servers.
+	servers func() []consensus.Member
+	// serverNames are the names under which every server serves, besides its own address.
+	serverNames pki.Subject
+	cluster     join.Cluster
+	// ring returns the keys with which servers encrypt what they keep.
+	ring func() encryption.Ring
+	// local says that the servers are at loopback addresses, so that all nodes are on one machine.
+	local bool
+	log   *slog.Logger
+}
+
+// NewHandler makes a handler of the server at address self. serviceIP is the address of the Service default/kubernetes.
+func NewHandler(state State, alive func(ctx context.Context, role, name string) bool, servers func() []consensus.Member,
+	self, serviceIP netip.Addr, cluster join.Cluster, ring func() encryption.Ring, log *slog.Logger) *Handler {
+	return &Handler{state: state, alive: alive, servers: servers, serverNames: ServerSubject("", netip.Addr{}, serviceIP), cluster: cluster,
+		ring: ring, local: self.IsLoopback(), log: log}
+}
+
+// ServerSubject is the subject of a server's certificate.
+func ServerSubject(name string, address, serviceIP netip.Addr) pki.Subject {
+	s := pki.Subject{
+		User: auth.ServerPrefix + name, Groups: []string{auth.ServersGroup},
+		DNS: []string{"localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc",
+			"kubernetes.default.svc.cluster.local"},
+		IPs: []net.IP{net.IPv4(127, 0, 0, 1), serviceIP.AsSlice()},
+	}
+	if address.IsValid() {
+		s.DNS, s.IPs = append(s.DNS, name), append(s.IPs, address.AsSlice())
+	}
+	return s
+}
+
+// AgentSubject is the subject of an agent's certificate.
+func AgentSubject(name string, address netip.Addr) pki.Subject {
+	return pki.Subject{User: auth.NodePrefix + name, Groups: []string{auth.NodesGroup},
+		DNS: []string{name}, IPs: []net.IP{address.AsSlice()}}
+}
+
+// CA answers with the certificate of the CA that signs, or of the CA with the fingerprint in the query.
+func (h *Handler) CA(w http.ResponseWriter, r *http.Request) {
+	c, err := clusterkeys.Load(h.state.View())
+	if err != nil {
+		writeFailure(w, err)
+		return
+	}
+	authority := c.Trust.Find(r.URL.Query().Get(join.AuthorityFingerprint))
+	if authority == nil {
+		authority = c.Authority.CertPEM
+	}
+	w.Header().Set("Content-Type", "application/x-pem-file")
+	_, _ = w.Write(authority) // a client that went away needs no answer
+}
+
+// Join checks a token and grants a certificate.
+func (h *Handler) Join(w http.ResponseWriter, r *http.Request) {
+	var req join.Request
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&req); err != nil {
+		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "the request to join cannot be read: " + err.Error()})
+		return
+	}
+	grant, err := h.grant(r.Context(), req, source(r))
+	var refused refusal
+	switch {
+	case err == nil:
+		h.log.Info("a node joins", "role", req.Role, "name", req.Name, "address", req.Address)
+		admin.WriteJSON(w, http.StatusOK, grant)
+	case errors.As(err, &refused):
+		h.log.Warn("a node was refused", "role", req.Role, "name", req.Name, "from", r.RemoteAddr, "reason", refused.text)
+		fallthrough
+	default:
+		writeFailure(w, err)
+	}
+}
+
+// writeFailure answers with a refusal's status, and with 503 for any other error, which may pass.
+func writeFailure(w http.ResponseWriter, err error) {
+	answer := refusal{http.StatusServiceUnavailable, err.Error()}
+	errors.As(err, &answer)
+	admin.WriteJSON(w, answer.code, join.Refusal{Error: answer.text})
+}
+
+type refusal struct {
+	code int
+	text string
+}
+
+func (r refusal) Error() string { return r.text }
+
+func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) (join.Grant, error) {
+	var g join.Grant
+	if err := h.state.Linearize(ctx); err != nil {
+		return g, err
+	}
+	v, now := h.state.View(), time.Now()
+	if err := checkToken(v, req, now); err != nil {
+		return g, err
+	}
+	subject, err := h.subject(ctx, req)
+	if err != nil {
+		return g, err
+	}
+	if auth.Revoked(v, subject.User) {
+		return g, refusal{http.StatusForbidden, fmt.Sprintf("the name %s is revoked: choose another with --name", req.Name)}
+	}
+	cluster, err := clusterkeys.Load(v)
+	if err != nil {
+		return g, err
+	}
+	if !req.Rotates && (cluster.Rotating || req.Role == pki.RoleServer && cluster.NeedsRotation()) {
+		return g, refusal{http.StatusConflict, "this release cannot follow the cluster's rotation of keys: install the version that " +
+			"the servers run"}
+	}
+	if req.Role == pki.RoleAgent {
+		machine, err := h.claim(v, cluster.Trust, req, from)
+		if err != nil {
+			return g, err
+		}
+		subject.Groups = append(subject.Groups, pki.MachinePrefix+machine)
+	}
+	cert, err := cluster.Authority.Sign(req.CSR, subject, now)
+	if err != nil {
+		return g, refusal{http.StatusBadRequest, err.Error()}
+	}
+	g = join.Grant{Certificate: cert, GossipKey: cluster.Gossip[0], OtherGossipKeys: cluster.Gossip[1:], Trust: &cluster.Trust,
+		Servers: peers.ServerURLs(h.servers()), Cluster: h.cluster}
+	if req.Role == pki.RoleServer {
+		ring := h.ring()
+		g.KeyRing = &ring
+	}
+	return g, nil
+}
+
+// checkToken gives the same answer for an unknown token as for a wrong secret.
+func checkToken(v fsm.View, req join.Request, now time.Time) error {
+	wrong := refusal{http.StatusUnauthorized, "the token is not valid here: print a new one with: holt token create --role " + pki.RoleServer + "|" + pki.RoleAgent}
+	o, ok := v.Get(fsm.Key{Resource: "secrets", Namespace: Namespace, Name: tokenPrefix + req.TokenID})
+	if !ok {
+		return wrong
+	}
+	s := o.Value.(*corev1.Secret)
+	hash := pki.Token{Secret: req.Secret}.SecretHash()
+	if s.Type != typeToken || subtle.ConstantTimeCompare([]byte(hash), s.Data[keyHash]) != 1 {
+		return wrong
+	}
+	if expired(s, now) {
+		return refusal{http.StatusUnauthorized, "the token has expired: print a new one with: holt token create --role " + req.Role}
+	}
+	if role := string(s.Data[keyRole]); role != req.Role {
+		return refusal{http.StatusForbidden, fmt.Sprintf("the token is for a node of the role %s, not %s", role, req.Role)}
+	}
+	return nil
+}
+
+func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, error) {
+	if errs := validation.IsDNS1123Subdomain(req.Name); len(errs) > 0 {
+		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q cannot be a node's name: %s", req.Name, errs[0])}
+	}
+	if slices.Contains(h.serverNames.DNS, req.Name) {
+		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is a name of the API: choose another with --name", req.Name)}
+	}
+	address, err := h.nodeAddress(req.Address)
+	if err != nil {
+		return pki.Subject{}, err
+	}
+	if h.alive(ctx, req.Role, req.Name) {
+		return pki.Subject{}, refusal{http.StatusConflict,
+			fmt.Sprintf("a living %s has the name %s already: choose another with --name", req.Role, req.Name)}
+	}
+	switch req.Role {
+	case pki.RoleServer:
+		s := h.serverNames
+		s.User = auth.ServerPrefix + req.Name
+		s.DNS = append(append([]string(nil), s.DNS...), req.Name)
+		s.IPs = append(append([]net.IP(nil), s.IPs...), address.AsSlice())
+		return s, nil
+	case pki.RoleAgent:
+		s := AgentSubject(req.Name, address)
+		if slices.Contains(h.TLSSANs, req.Name) { // servers reach an agent by its address
+			s.DNS = nil
+		}
+		return s, nil
+	}
+	return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not a role", req.Role)}
+}
+
+// nodeAddress parses the address that a server or an agent asks for, and refuses one that no machine can have.
+func (h *Handler) nodeAddress(text string) (netip.Addr, error) {
+	address, err := netip.ParseAddr(text)
+	if err != nil || !h.reachable(address) {
+		return address, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not an address that other nodes can reach", text)}
+	}
+	if address == h.VirtualIP {
+		return address, refusal{http.StatusBadRequest, fmt.Sprintf("%s is the virtual IP: give the machine's own address in --node-ip or --bind", address)}
+	}
+	if primary := dualstack.Family(h.cluster.ClusterCIDR.Addr()); dualstack.Family(address) != primary {
+		return address, refusal{http.StatusBadRequest,
+			fmt.Sprintf("the cluster's nodes reach each other by %s: give such an address first in --node-ip or --bind, not %s", primary, address)}
+	}
+	return address, nil
+}
+
+// reachable reports whether a node can have the address: pods and Services have theirs in ranges of their own.
+func (h *Handler) reachable(a netip.Addr) bool {
+	if !dualstack.IsHost(a) || a.IsLoopback() && !h.local {
+		return false
+	}
+	return !kinds.PodRanges(h.state.View(), h.cluster.ClusterCIDRs()).Contains(a) && !h.cluster.ServiceCIDR.Contains(a)
+}

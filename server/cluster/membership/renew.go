@@ -1,0 +1,94 @@
+package membership
+
+import (
+	"crypto/x509"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
+	"github.com/holt-project/holt/server/transport/admin"
+)
+
+// isAgent reports whether a join has yielded the certificate. A node's certificate from a CertificateSigningRequest has no
+// address, and a role can approve that request.
+func isAgent(cert *x509.Certificate) bool {
+	return auth.FromCertificate(cert).In(auth.NodesGroup) && len(cert.IPAddresses) > 0 &&
+		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
+}
+
+// fromAgent looks at the connection, because a role can impersonate a node.
+func fromAgent(r *http.Request) bool {
+	return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && isAgent(r.TLS.PeerCertificates[0])
+}
+
+// Keys gives an agent the cluster's current CAs and gossip keys.
+func (h *Handler) Keys(w http.ResponseWriter, r *http.Request) {
+	if !fromAgent(r) {
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that shows its certificate gets the keys"})
+		return
+	}
+	if err := h.state.Linearize(r.Context()); err != nil { // older keys would take the agent back by a phase
+		writeFailure(w, err)
+		return
+	}
+	cluster, err := clusterkeys.Load(h.state.View())
+	if err != nil {
+		writeFailure(w, err)
+		return
+	}
+	admin.WriteJSON(w, http.StatusOK, cluster.Keys)
+}
+
+// Renew signs a new certificate for the agent that shows a valid one. Only its address can change: see movedAddress.
+func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
+	if !fromAgent(r) {
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that shows its certificate can renew it"})
+		return
+	}
+	old := *r.TLS.PeerCertificates[0] // a copy: the connection's other requests share it
+	if r.URL.Query().Has(join.RenewAddress) {
+		address, err := h.movedAddress(r, strings.TrimPrefix(old.Subject.CommonName, auth.NodePrefix))
+		if err != nil {
+			writeFailure(w, err)
+			return
+		}
+		old.IPAddresses = []net.IP{address.AsSlice()}
+	}
+	h.renew(w, r, &old)
+}
+
+// RenewAdmin signs a new certificate for the administrator that shows a valid one.
+func (h *Handler) RenewAdmin(w http.ResponseWriter, r *http.Request) {
+	if user, _ := (auth.Certificates{}).Authenticate(r); !user.In(auth.AdminGroup) {
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "this needs an administrator's certificate: use a server's admin.kubeconfig"})
+		return
+	}
+	h.renew(w, r, r.TLS.PeerCertificates[0])
+}
+
+// renew takes all names from old, and none from the signing request.
+func (h *Handler) renew(w http.ResponseWriter, r *http.Request, old *x509.Certificate) {
+	csr, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
+	if err != nil {
+		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "the signing request cannot be read: " + err.Error()})
+		return
+	}
+	cluster, err := clusterkeys.Load(h.state.View())
+	if err != nil {
+		admin.WriteJSON(w, http.StatusServiceUnavailable, join.Refusal{Error: err.Error()})
+		return
+	}
+	cert, err := cluster.Authority.Renew(old, csr, time.Now())
+	if err != nil {
+		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: err.Error()})
+		return
+	}
+	h.log.Info("a certificate was renewed", "user", old.Subject.CommonName, "addresses", old.IPAddresses)
+	admin.WriteJSON(w, http.StatusOK, join.Renewal{Certificate: cert})
+}

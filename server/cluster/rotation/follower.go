@@ -1,0 +1,87 @@
+package rotation
+
+import (
+	"context"
+	"crypto/x509"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
+	"github.com/holt-project/holt/server/transport/admin"
+)
+
+const (
+	// followPause limits how often a busy cluster makes the Follower look at all connections.
+	followPause = 250 * time.Millisecond
+	followRetry = 10 * time.Second
+)
+
+// Follower makes a server use the keys of its state, and ends the connections of refused certificates.
+type Follower struct {
+	Store     *fsm.Store
+	Linearize func(context.Context) error
+	// Use saves the keys in the data folder, and uses them. It may be repeated.
+	Use func(context.Context, join.Keys) error
+	// Disconnect is that of pki.Holder.
+	Disconnect func(refused func(*x509.Certificate) bool)
+	ClusterID  string
+	Log        *slog.Logger
+
+	mu       sync.Mutex
+	revision uint64 // of the keys in use; guarded by mu, which is held during Use
+}
+
+// Run follows the state until ctx ends. The server must have caught up, or it would go back to earlier keys.
+func (f *Follower) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		v := f.Store.View()
+		f.Disconnect(func(cert *x509.Certificate) bool { return auth.Refusal(v, f.ClusterID, cert) != nil })
+		seen := v.Revision()
+		if err := f.follow(ctx); err != nil {
+			f.Log.Error("the server cannot use the cluster's keys; it is tried again", "error", err)
+			sleep.For(ctx, followRetry)
+		} else if sleep.For(ctx, followPause) {
+			_ = f.Store.WaitChange(ctx, seen, "secrets", "nodes") // it fails only when ctx ends
+		}
+	}
+}
+
+func (f *Follower) follow(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	v := f.Store.View()
+	if o, ok := v.Get(clusterkeys.Key); ok && o.Revision == f.revision {
+		return nil
+	}
+	cluster, err := clusterkeys.Load(v)
+	if err == nil {
+		err = f.Use(ctx, cluster.Keys)
+	}
+	if err == nil {
+		f.revision = cluster.Revision
+	}
+	return err
+}
+
+// ServeHTTP serves join.PathProgress. It needs no revision, because it reads the newest state.
+func (f *Follower) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !admin.Allowed(r) {
+		admin.WriteStatus(w, http.StatusForbidden, "only a server may ask for the progress of a rotation")
+		return
+	}
+	err := f.Linearize(r.Context())
+	if err == nil {
+		err = f.follow(r.Context())
+	}
+	var progress join.Progress
+	if err != nil {
+		progress.Behind = err.Error()
+	}
+	admin.WriteJSON(w, http.StatusOK, progress)
+}

@@ -1,0 +1,198 @@
+package rotation
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/cluster/membership"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
+	"github.com/holt-project/holt/server/objects/writepath"
+	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/peers"
+)
+
+// Path answers a GET, and a POST of a Step, with a Status.
+const Path = "/holt/v1/rotation"
+
+// maxWaits bounds Status.Waits.
+const maxWaits = 20
+
+// Status is a rotation with what it waits for.
+type Status struct {
+	State
+	// Waits are the first of Waiting things.
+	Waits   []Wait `json:"waits,omitempty"`
+	Waiting int    `json:"waiting,omitempty"`
+}
+
+// Step asks for the phase after From. It changes nothing if the rotation is in another phase, or has to wait.
+type Step struct {
+	From Phase `json:"from,omitempty"`
+	// Keys are the keys to replace. They count only in the step that begins a rotation.
+	Keys  []string `json:"keys,omitempty"`
+	Force bool     `json:"force,omitempty"`
+}
+
+// Handler serves Path.
+type Handler struct {
+	Store     *fsm.Store
+	Secrets   *kinds.Kind
+	Linearize func(context.Context) error
+	Propose   func(context.Context, []fsm.Op) ([]fsm.Result, error)
+	Members   func() []consensus.Member
+	Forwarder admin.Forwarder
+	Agents    *peers.Agents
+	// Controllers publish the CA bundle and tokens. They watch the Secret of package clusterkeys.
+	Controllers []controllers.Controller
+	Log         *slog.Logger
+
+	writing sync.Mutex // held while a phase is written
+	answers answers
+}
+
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case !admin.Allowed(r):
+		admin.WriteStatus(w, http.StatusForbidden, "only an administrator with a certificate may rotate keys")
+	case r.URL.Path != Path:
+		admin.WriteStatus(w, http.StatusNotFound, "there is no such route")
+	case r.Method == http.MethodGet:
+		h.Forwarder.OnLeader(w, r, http.NoBody, nil, func(ctx context.Context, _ io.Reader) (any, error) { return h.step(ctx, nil) })
+	case r.Method == http.MethodPost:
+		h.post(w, r)
+	default:
+		admin.WriteStatus(w, http.StatusMethodNotAllowed, "use GET or POST")
+	}
+}
+
+func (h *Handler) post(w http.ResponseWriter, r *http.Request) {
+	var step Step
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+	if err == nil {
+		err = json.Unmarshal(body, &step)
+	}
+	unknown := func(key string) bool { return !slices.Contains(Keys, key) }
+	if err == nil && step.From == None && (len(step.Keys) == 0 || slices.ContainsFunc(step.Keys, unknown)) {
+		err = fmt.Errorf("the keys must be some of %q", Keys)
+	}
+	if err != nil {
+		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	if step.From == Use && !h.survivesDrop(w, r) {
+		return
+	}
+	h.Forwarder.OnLeader(w, r, bytes.NewReader(body), nil, func(ctx context.Context, _ io.Reader) (any, error) { return h.step(ctx, &step) })
+}
+
+// survivesDrop answers r, and returns false, unless the caller has a certificate of the CA that stays.
+func (h *Handler) survivesDrop(w http.ResponseWriter, r *http.Request) bool {
+	var cluster clusterkeys.Cluster
+	err := h.Linearize(r.Context())
+	if err == nil {
+		cluster, err = clusterkeys.Load(h.Store.View())
+	}
+	switch {
+	case err != nil:
+		admin.WriteStatus(w, http.StatusServiceUnavailable, err.Error())
+	case !cluster.Trust.IsCurrent(r.TLS.PeerCertificates[0]):
+		admin.WriteStatus(w, http.StatusForbidden, "the old CA has signed your certificate: drop it with the kubeconfig that holt rotate writes")
+	default:
+		return true
+	}
+	return false
+}
+
+// step reports the status. Unless step is nil, it begins the next phase if it can.
+func (h *Handler) step(ctx context.Context, step *Step) (Status, error) {
+	if err := h.Linearize(ctx); err != nil {
+		return Status{}, err
+	}
+	v := h.Store.View()
+	state, err := Load(v)
+	if err != nil || step == nil && state.Phase == None || step != nil && step.From != state.Phase {
+		return Status{State: state}, err
+	}
+	waits := h.waits(ctx, v, state)
+	if step == nil || len(waits) > 0 && (!step.Force || !waits[0].Optional) {
+		return Status{state, waits[:min(len(waits), maxWaits)], len(waits)}, nil
+	}
+	next := State{state.Phase.Next(), state.Keys}
+	if state.Phase == None {
+		next.Keys = slices.Compact(slices.Sorted(slices.Values(step.Keys)))
+	}
+	if err := h.begin(ctx, v, next); err != nil {
+		return Status{}, err
+	}
+	h.Log.Warn("a rotation of keys enters its next phase", "keys", next.Keys, "phase", next.Phase, "skipped", len(waits))
+	state, err = Load(h.Store.View())
+	return Status{State: state}, err
+}
+
+var errChanged = errors.New("the keys have changed meanwhile: run holt rotate again")
+
+// begin writes the phase, if the keys are still those of the view that was checked.
+func (h *Handler) begin(ctx context.Context, checked fsm.View, next State) error {
+	h.writing.Lock()
+	defer h.writing.Unlock()
+	v := h.Store.View()
+	before, _ := checked.Get(clusterkeys.Key)
+	if now, _ := v.Get(clusterkeys.Key); now != before {
+		return errChanged
+	}
+	for _, e := range next.edits() {
+		old, ok := v.Get(e.secret)
+		if !ok {
+			return fmt.Errorf("%s is missing: the leader makes it within 10 s", e.secret)
+		}
+		secret := old.Value.DeepCopyObject().(*corev1.Secret)
+		if err := e.change(secret.Data); err != nil {
+			return fmt.Errorf("%s: %w", e.secret, err)
+		}
+		op, err := writepath.UpdateOp(h.Secrets, old, secret)
+		if err != nil {
+			return err
+		}
+		ops := []fsm.Op{op}
+		if e.secret == clusterkeys.Key && next.Phase == Drop && next.Has(CA) {
+			ops = append(joinTokenDeletions(h.Store.View()), op)
+		}
+		if err := h.write(ctx, ops); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// joinTokenDeletions revokes all join tokens. They name the old CA, and a thief of its key could have made any of them.
+func joinTokenDeletions(v fsm.View) (ops []fsm.Op) {
+	for o := range v.List("secrets", membership.Namespace) {
+		if membership.IsToken(o.Value.(*corev1.Secret)) {
+			ops = append(ops, fsm.Op{Verb: fsm.Delete, Resource: o.Resource, Namespace: o.Namespace, Name: o.Name})
+		}
+	}
+	return ops
+}
+
+// write returns the result of the last op. The earlier ops are deletions without a precondition.
+func (h *Handler) write(ctx context.Context, ops []fsm.Op) error {
+	results, err := h.Propose(ctx, ops)
+	if err != nil {
+		return err
+	}
+	return results[len(results)-1].Err
+}

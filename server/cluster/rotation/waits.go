@@ -1,0 +1,207 @@
+package rotation
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server/objects/clusterkeys"
+)
+
+const (
+	// askTimeout bounds the question to one machine, and roundTimeout the questions to all nodes.
+	askTimeout, roundTimeout = 5 * time.Second, 20 * time.Second
+	// maxAsks is how many nodes are asked at once.
+	maxAsks = 64
+	// maxBody bounds a request, and a machine's answer, in bytes.
+	maxBody = 1 << 20
+)
+
+// Wait is one thing that keeps the next phase from beginning.
+type Wait struct {
+	// For is KIND/NAME.
+	For string `json:"for"`
+	Why string `json:"why"`
+	// Optional says that Step.Force does not wait for it.
+	Optional bool `json:"optional,omitempty"`
+}
+
+var errTooOld = errors.New("its release cannot rotate keys: upgrade it with holt upgrade")
+
+// answers remembers each node's last answer in a phase, because one round may be too short for a large cluster.
+type answers struct {
+	mu       sync.Mutex
+	revision uint64 // guarded by mu, like nodes
+	nodes    map[types.UID]answer
+}
+
+type answer struct {
+	asked time.Time // zero if the node was never asked
+	waits []Wait
+	final bool // the node and its pods have the keys
+}
+
+func (a *answers) get(revision uint64, node types.UID) answer {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.revision != revision {
+		return answer{}
+	}
+	return a.nodes[node]
+}
+
+func (a *answers) set(revision uint64, node types.UID, last answer) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.revision != revision {
+		a.revision, a.nodes = revision, map[types.UID]answer{}
+	}
+	a.nodes[node] = last
+}
+
+// waits asks all machines to take the keys of v, and lists what is behind. What Step.Force waits for comes first.
+func (h *Handler) waits(ctx context.Context, v fsm.View, s State) []Wait {
+	secret, _ := v.Get(clusterkeys.Key) // s was read from it
+	all := h.controllerWaits(v, secret)
+	published := len(all) == 0 // before that, pods would read the old bundle again
+	req := join.ProgressRequest{Revision: secret.Revision, Pods: published && (s.Has(CA) || s.Has(Token))}
+
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	members := h.Members()
+	ofServers := make([][]Wait, len(members))
+	for i, m := range members {
+		wg.Go(func() { ofServers[i] = h.serverWaits(ctx, m.Name, m.Address, req) })
+	}
+	// Before a rotation no answer is final, because the node may be downgraded.
+	ofNodes := h.askNodes(ctx, v, req, published && s.Phase != None)
+	wg.Wait()
+	all = slices.Concat(all, slices.Concat(ofServers...), ofNodes)
+	slices.SortFunc(all, func(a, b Wait) int {
+		return cmp.Or(strings.Compare(fmt.Sprint(a.Optional), fmt.Sprint(b.Optional)), strings.Compare(a.For, b.For))
+	})
+	return all
+}
+
+// askNodes asks until ctx ends, beginning with the nodes whose answers are oldest. It returns the last answers of all nodes.
+func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressRequest, final bool) (all []Wait) {
+	last := func(o *fsm.Object) answer { return h.answers.get(req.Revision, o.Value.GetUID()) }
+	nodes := slices.SortedFunc(v.List("nodes", ""), func(a, b *fsm.Object) int { return last(a).asked.Compare(last(b).asked) })
+	var asks errgroup.Group
+	asks.SetLimit(maxAsks)
+	for _, o := range nodes {
+		if !last(o).final && ctx.Err() == nil {
+			asks.Go(func() error {
+				if waits := h.nodeWaits(ctx, o.Value.(*corev1.Node), req); ctx.Err() == nil {
+					h.answers.set(req.Revision, o.Value.GetUID(), answer{time.Now(), waits, final && len(waits) == 0})
+				}
+				return nil
+			})
+		}
+	}
+	_ = asks.Wait() // no function fails
+	for _, o := range nodes {
+		if a := last(o); a.asked.IsZero() {
+			all = append(all, Wait{For: "node/" + o.Name, Why: "it will be asked in the next round"})
+		} else {
+			all = append(all, a.waits...)
+		}
+	}
+	return all
+}
+
+// controllerWaits lists the objects that a controller has not yet changed after the change of the secret.
+func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []Wait) {
+	for _, c := range h.Controllers {
+		for _, key := range c.Watches[secret.Resource](v, secret) {
+			for _, change := range c.Plan(v, key, time.Now()).Changes {
+				name := change.Resource + "/" + change.Object.GetNamespace() + "/" + change.Object.GetName()
+				all = append(all, Wait{name, "it has an old CA bundle or token; if that lasts, see whether a webhook refuses the change", true})
+			}
+		}
+	}
+	return all
+}
+
+func (h *Handler) serverWaits(ctx context.Context, name, address string, req join.ProgressRequest) []Wait {
+	progress, err := ask(ctx, h.Forwarder.Transport, "https://"+address, req)
+	why := progress.Behind
+	if errors.Is(err, errTooOld) {
+		why = err.Error()
+	} else if err != nil {
+		why = fmt.Sprintf("it does not answer (%v): start it or wait for it; only if it is gone for good, run: holt member remove %s", err, name)
+	}
+	if why == "" {
+		return nil
+	}
+	return []Wait{{For: "server/" + name, Why: why}}
+}
+
+func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.ProgressRequest) (all []Wait) {
+	var progress join.Progress
+	req.Node = node.Name
+	base, transport, err := h.Agents.Agent(node)
+	if err == nil {
+		progress, err = ask(ctx, transport, base.String(), req)
+	}
+	name := "node/" + node.Name
+	switch {
+	case errors.Is(err, errTooOld):
+		return []Wait{{For: name, Why: err.Error()}}
+	case err != nil:
+		return []Wait{{name, fmt.Sprintf("it does not answer (%s): start it, or run: kubectl delete node %s",
+			printable(err.Error()), node.Name), true}}
+	case progress.Behind != "":
+		return []Wait{{name, fmt.Sprintf("%s; if it is gone for good, run: kubectl delete node %s", printable(progress.Behind), node.Name), true}}
+	}
+	for _, pod := range progress.Pods {
+		all = append(all, Wait{"pod/" + printable(pod),
+			"its volumes may have an old CA bundle or token; if that lasts, see the log of " + name, true})
+	}
+	return all
+}
+
+// printable bounds a node's text, and escapes what could control a terminal.
+func printable(text string) string { return strings.Trim(fmt.Sprintf("%.400q", text), `"`) }
+
+func ask(ctx context.Context, transport http.RoundTripper, base string, req join.ProgressRequest) (p join.Progress, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	body, err := json.Marshal(req)
+	if err != nil {
+		return p, err
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, base+join.PathProgress, bytes.NewReader(body))
+	if err != nil {
+		return p, err
+	}
+	resp, err := transport.RoundTrip(r)
+	if err != nil {
+		return p, err
+	}
+	defer resp.Body.Close()
+	switch resp.StatusCode {
+	case http.StatusOK:
+		err = json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(&p)
+		return p, err
+	case http.StatusNotFound, http.StatusMethodNotAllowed:
+		return p, errTooOld
+	}
+	return p, errors.New(resp.Status)
+}

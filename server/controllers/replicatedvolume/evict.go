@@ -1,0 +1,78 @@
+package replicatedvolume
+
+import (
+	"errors"
+
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/server/objects/failover"
+	"github.com/holt-project/holt/server/objects/pdb"
+	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+// evictMisplaced evicts a pod whose node's copy has failed, is to move, or is not Current. The last happens if a copy falls
+// behind just after the pod was scheduled. The pods of nodes that are not Ready are left to package nodelifecycle.
+func (v volume) evictMisplaced() {
+	s := &v.record.Spec
+	for _, pod := range v.pods() {
+		node := pod.Spec.NodeName
+		own, peer := s.On(node), s.PeerOf(node)
+		if !podutil.Active(pod) || !v.ready(node) || peer == nil {
+			continue
+		}
+		why := "the volume has no Current copy on node " + node
+		switch {
+		case own == nil || own.State != copies.Current:
+			if !v.usable(s.Mirror.Primary) {
+				continue
+			}
+		case !mustLeave(own, peer) || !v.usable(peer.Node):
+			continue
+		case own.Failed:
+			why = "the copy on node " + node + " has failed"
+		default:
+			why = "the copy on node " + node + " is to move"
+		}
+		if err := v.evict(pod, why); err != nil {
+			v.blocked("EvictionBlocked", "Pod %s should leave, because %s. It is not evicted: %v. Delete the pod, if it may stop", pod.Name, why, err)
+			continue
+		}
+		return // pods may share a budget
+	}
+}
+
+// evict charges the pod's disruption budgets. It deletes the pod when the budgets have stored the charge.
+func (v volume) evict(pod *corev1.Pod, why string) error {
+	if !failover.Movable(v.view, pod, v.node(pod.Spec.NodeName)) {
+		return errors.New("no controller would replace it on another node")
+	}
+	if err := volumeutil.CanLeave(v.view, pod); err != nil {
+		return err
+	}
+	var charged []*policyv1.PodDisruptionBudget
+	for _, o := range pdb.Of(v.view, pod) {
+		if b := o.Value.(*policyv1.PodDisruptionBudget); pdb.Costs(b, pod, v.now) {
+			if b = b.DeepCopy(); pdb.Spend(b, pod, v.now) != nil {
+				return errors.New("the disruption budget " + b.Name + " allows no eviction")
+			}
+			charged = append(charged, b)
+		}
+	}
+	for _, b := range charged {
+		v.plan.UpdateStatus(pdb.Resource, b)
+		v.plan.At(v.now)
+	}
+	if charged == nil {
+		victim := pod.DeepCopy()
+		podutil.SetCondition(victim, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, ObservedGeneration: pod.Generation,
+			LastTransitionTime: metav1.NewTime(v.now).Rfc3339Copy(), Reason: "EvictionByVolumeMirror", Message: why})
+		n := v.note(corev1.EventTypeNormal, "PodEvicted", "Evicted pod %s, because %s", pod.Name, why)
+		v.plan.Delete("pods", victim)
+		v.plan.Report(n.Resource, n.About, n.Type, n.Reason, n.Message)
+	}
+	return nil
+}

@@ -1,0 +1,3 @@
+// Package volumeevents records the Events of the volume controllers.
+// It records each Event only once, so an idle cluster writes nothing.
+package volumeevents

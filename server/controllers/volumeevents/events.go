@@ -1,0 +1,27 @@
+package volumeevents
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/controllers"
+)
+
+// Note is an event about an object.
+type Note struct {
+	Resource string
+	About    fsm.Value
+	controllers.Event
+}
+
+// Tell plans the event, unless source has noted the same already: a plan is made again and again, and nothing is written
+// in a cluster where nothing happens.
+func Tell(v fsm.View, p *controllers.Plan, source string, n Note) {
+	namespace := n.About.GetNamespace()
+	if namespace == "" {
+		namespace = metav1.NamespaceDefault
+	}
+	if _, told := v.Get(fsm.Key{Resource: "events", Namespace: namespace, Name: n.Name(source, n.About)}); !told {
+		p.Record(n.Resource, n.About, n.Type, n.Reason, n.Message)
+	}
+}

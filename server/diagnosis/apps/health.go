@@ -1,0 +1,204 @@
+package apps
+
+import (
+	"slices"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/jobutil"
+)
+
+// Health sums up an app.
+type Health string
+
+// An app is Progressing during a normal start or rollout. With a fault it is Degraded, or Down if no pod is ready.
+// It is Idle if it wants no pod.
+const (
+	Healthy     Health = "healthy"
+	Progressing Health = "progressing"
+	Degraded    Health = "degraded"
+	Down        Health = "down"
+	Idle        Health = "idle"
+)
+
+// Faulty reports whether the app is Degraded or Down.
+func (h Health) Faulty() bool { return h == Degraded || h == Down }
+
+// refusalInterval is how often an app that lacks pods is checked for a refusal, which changes neither the app nor a pod.
+const refusalInterval = 2 * time.Second
+
+// Status is the health of an app. Ready exceeds Desired during a surge.
+type Status struct {
+	Health         Health
+	Ready, Desired int32
+	// Recheck, unless zero, is when the status may change although the app, its Jobs, its pods and their nodes do not.
+	Recheck time.Time
+}
+
+// StatusOf takes time in proportion to the app's pods. A CronJob has the status of its newest Job.
+func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
+	if _, ok := app.Value.(*batchv1.CronJob); ok {
+		if app = NewestJob(v, app); app == nil {
+			return Status{Health: Idle}
+		}
+	}
+	g, c := goalOf(app.Value), count(v, Pods(v, app), now)
+	s := Status{Health: Healthy, Ready: c.ready, Desired: g.desired, Recheck: c.recheck}
+	short := c.ready < g.desired
+	faulty := g.failed || c.faulty > 0 || short && c.stranded > 0
+	if short && !faulty && c.changing == 0 { // no pod is on its way
+		faulty = c.lastFailed || refused(v, app)
+		s.Recheck = Earlier(s.Recheck, now.Add(refusalInterval))
+	}
+	switch {
+	case app.Value.GetDeletionTimestamp() != nil:
+		s.Health = Progressing
+	case g.desired == 0 && !g.failed:
+		s.Health = Idle
+	case faulty && c.ready == 0:
+		s.Health = Down
+	case faulty:
+		s.Health = Degraded
+	case short || g.rolling:
+		s.Health = Progressing
+	}
+	return s
+}
+
+// Earlier returns the earlier time. The zero time means never.
+func Earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// Controlled returns the objects that the owner controls.
+func Controlled(v fsm.View, owner *fsm.Object) (all []*fsm.Object) {
+	for o := range v.ByIndex("", kinds.ByOwner, string(owner.Value.GetUID())) {
+		if o.Namespace == owner.Namespace && metav1.IsControlledBy(o.Value, owner.Value) {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// Pods returns the pods of an app.
+func Pods(v fsm.View, app *fsm.Object) []*corev1.Pod { return appendPods(nil, v, app, maxOwners) }
+
+func appendPods(all []*corev1.Pod, v fsm.View, o *fsm.Object, depth int) []*corev1.Pod {
+	if pod, ok := o.Value.(*corev1.Pod); ok {
+		return append(all, pod)
+	}
+	if depth > 0 && ID(o.Key) != "" {
+		for _, child := range Controlled(v, o) {
+			all = appendPods(all, v, child, depth-1)
+		}
+	}
+	return all
+}
+
+// NewestJob returns the newest Job of a CronJob, or nil.
+func NewestJob(v fsm.View, cronJob *fsm.Object) (newest *fsm.Object) {
+	for _, o := range Controlled(v, cronJob) {
+		if j, ok := o.Value.(*batchv1.Job); ok && (newest == nil || !newest.Value.GetCreationTimestamp().After(j.CreationTimestamp.Time)) {
+			newest = o
+		}
+	}
+	return newest
+}
+
+// census counts the pods of an app. A stranded pod is being deleted on a lost node.
+type census struct {
+	ready, faulty, stranded, changing int32
+	// lastFailed is set if no pod is newer than a failed pod.
+	lastFailed bool
+	recheck    time.Time
+}
+
+func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
+	var newest time.Time
+	for _, pod := range pods {
+		s := PodStatusOf(v, pod, now)
+		c.recheck = Earlier(c.recheck, s.Recheck)
+		if s.Serves {
+			c.ready++
+		}
+		if pod.CreationTimestamp.After(newest) {
+			newest, c.lastFailed = pod.CreationTimestamp.Time, false
+		}
+		switch {
+		case podrules.HasEnded(pod):
+			c.lastFailed = c.lastFailed || s.Faulty && pod.CreationTimestamp.Time.Equal(newest)
+		case s.Faulty && s.State == Ending:
+			c.stranded++
+		case s.Faulty:
+			c.faulty++
+		case s.State != Ready:
+			c.changing++
+		}
+	}
+	return c
+}
+
+// refused reports whether admission has refused a pod of a workload that has no condition for that.
+func refused(v fsm.View, app *fsm.Object) bool {
+	if app.Resource == deployments {
+		return false
+	}
+	for o := range v.List("events", app.Namespace) {
+		if e := o.Value.(*corev1.Event); e.Reason == "FailedCreate" && e.InvolvedObject.UID == app.Value.GetUID() {
+			return true
+		}
+	}
+	return false
+}
+
+// goal is what a workload says about itself.
+type goal struct {
+	desired         int32
+	rolling, failed bool
+}
+
+func goalOf(app fsm.Value) goal {
+	switch a := app.(type) {
+	case *appsv1.Deployment:
+		return deploymentGoal(a)
+	case *appsv1.StatefulSet:
+		held := ptr.Deref(ptr.Deref(a.Spec.UpdateStrategy.RollingUpdate, appsv1.RollingUpdateStatefulSetStrategy{}).Partition, 0)
+		return goal{desired: ptr.Deref(a.Spec.Replicas, 1), rolling: a.Status.UpdatedReplicas+held < a.Status.Replicas}
+	case *appsv1.DaemonSet:
+		return goal{desired: a.Status.DesiredNumberScheduled, rolling: a.Status.UpdatedNumberScheduled < a.Status.CurrentNumberScheduled}
+	case *appsv1.ReplicaSet:
+		return goal{desired: ptr.Deref(a.Spec.Replicas, 1)}
+	case *corev1.ReplicationController:
+		return goal{desired: ptr.Deref(a.Spec.Replicas, 1)}
+	case *batchv1.Job:
+		if jobutil.End(&a.Status) != nil || ptr.Deref(a.Spec.Suspend, false) {
+			return goal{failed: jobutil.Is(&a.Status, batchv1.JobFailed)}
+		}
+		return goal{desired: min(max(a.Status.Active, 1), ptr.Deref(a.Spec.Parallelism, 1))}
+	case *corev1.Pod:
+		if a.Status.Phase != corev1.PodSucceeded {
+			return goal{desired: 1, failed: a.Status.Phase == corev1.PodFailed}
+		}
+	}
+	return goal{}
+}
+
+func deploymentGoal(d *appsv1.Deployment) goal {
+	g := goal{desired: ptr.Deref(d.Spec.Replicas, 1), rolling: d.Status.UpdatedReplicas < d.Status.Replicas}
+	g.failed = (g.rolling || d.Status.ReadyReplicas < g.desired) && slices.ContainsFunc(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool {
+		return c.Type == appsv1.DeploymentReplicaFailure && c.Status == corev1.ConditionTrue ||
+			c.Type == appsv1.DeploymentProgressing && c.Status == corev1.ConditionFalse
+	})
+	return g
+}

@@ -1,0 +1,145 @@
+package apps
+
+import (
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/server/objects/podutil"
+)
+
+// State sums up a pod.
+type State string
+
+// A Waiting pod has no node. The node of an Unknown pod is lost.
+const (
+	Ready    State = "ready"
+	Starting State = "starting"
+	Waiting  State = "waiting"
+	Failing  State = "failing"
+	Ending   State = "ending"
+	Unknown  State = "unknown"
+	Done     State = "done"
+)
+
+const (
+	// SlowStart is how long a normal start may take.
+	SlowStart = 5 * time.Minute
+	// slack is how long a claim may take to be bound, and an agent to report.
+	slack = 10 * time.Second
+	// stableRun is the run after which a container's end begins no loop. The agent resets its back-off then.
+	stableRun = 10 * time.Minute
+	// proofPerRestart bounds how long a restarted container must run to count as recovered.
+	proofPerRestart = 30 * time.Second
+)
+
+// PodStatus is the state of a pod.
+type PodStatus struct {
+	State State
+	// Faulty is set unless the state is part of a normal life.
+	Faulty bool
+	// Serves is set if the pod takes traffic. A pod may do so between two crashes.
+	Serves bool
+	// Recheck, unless zero, is when the status changes although the pod and its node do not.
+	Recheck time.Time
+}
+
+// PodStatusOf reads only the pod's node from the view.
+func PodStatusOf(v fsm.View, pod *corev1.Pod, now time.Time) PodStatus {
+	node, found := v.Get(fsm.Key{Resource: "nodes", Name: pod.Spec.NodeName})
+	lost := found && fence.Lost(node.Value.(*corev1.Node))
+	switch {
+	case pod.DeletionTimestamp != nil:
+		return PodStatus{State: Ending, Faulty: lost}
+	case pod.Status.Phase == corev1.PodSucceeded:
+		return PodStatus{State: Done}
+	case pod.Status.Phase == corev1.PodFailed:
+		return PodStatus{State: Failing, Faulty: true}
+	case len(pod.Spec.SchedulingGates) > 0:
+		return PodStatus{State: Waiting}
+	case pod.Spec.NodeName == "":
+		return unplaced(pod, now)
+	case lost:
+		return PodStatus{State: Unknown, Faulty: true}
+	}
+	return placed(pod, now)
+}
+
+func unplaced(pod *corev1.Pod, now time.Time) PodStatus {
+	patience := SlowStart
+	if c := podutil.Condition(pod, corev1.PodScheduled); c != nil && c.Reason == corev1.PodReasonUnschedulable && pod.Status.NominatedNodeName == "" {
+		if !slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.PersistentVolumeClaim != nil || v.Ephemeral != nil }) {
+			return PodStatus{State: Waiting, Faulty: true}
+		}
+		patience = slack
+	}
+	if due := pod.CreationTimestamp.Add(patience); now.Before(due) {
+		return PodStatus{State: Waiting, Recheck: due}
+	}
+	return PodStatus{State: Waiting, Faulty: true}
+}
+
+func placed(pod *corev1.Pod, now time.Time) PodStatus {
+	failing := PodStatus{State: Failing, Faulty: true, Serves: podutil.Ready(pod)}
+	for _, statuses := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
+		for i := range statuses {
+			s := &statuses[i]
+			if CannotStart(s) || s.State.Terminated != nil && s.State.Terminated.ExitCode != 0 {
+				return failing
+			}
+			if until := RecoversAt(s); now.Before(until) {
+				failing.Recheck = until
+				if proven := s.State.Running.StartedAt.Add(slack / 2); now.Before(proven) { // a moment of readiness does not end an outage
+					failing.Serves, failing.Recheck = false, proven
+				}
+				return failing
+			}
+		}
+	}
+	if failing.Serves {
+		return PodStatus{State: Ready, Serves: true}
+	}
+	completed := func(s corev1.ContainerStatus) bool { return s.State.Terminated != nil }
+	if pod.Spec.RestartPolicy != corev1.RestartPolicyAlways && slices.ContainsFunc(pod.Status.ContainerStatuses, completed) {
+		return PodStatus{State: Ending} // the pod stays unready while its other containers finish
+	}
+	since := ptr.Deref(podutil.Condition(pod, corev1.PodReady), corev1.PodCondition{LastTransitionTime: pod.CreationTimestamp}).LastTransitionTime.Time
+	if due := since.Add(SlowStart); now.Before(due) && pod.Status.Reason == "" && !hasStopped(pod, since) {
+		return PodStatus{State: Starting, Recheck: due}
+	}
+	return failing
+}
+
+// hasStopped reports whether an unready pod is past its start: a container has ended, or ran long before the pod turned unready.
+func hasStopped(pod *corev1.Pod, unreadySince time.Time) bool {
+	return slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool {
+		if s.State.Running != nil {
+			return !s.Ready && unreadySince.Sub(s.State.Running.StartedAt.Time) > slack
+		}
+		return pod.Spec.RestartPolicy == corev1.RestartPolicyAlways && (s.State.Terminated != nil || s.LastTerminationState.Terminated != nil)
+	})
+}
+
+// CannotStart reports whether the container waits because of a fault.
+func CannotStart(s *corev1.ContainerStatus) bool {
+	w := s.State.Waiting
+	return w != nil && w.Reason != "PodInitializing" && w.Reason != "ContainerCreating"
+}
+
+// RecoversAt returns when a running container has clearly outlived its last short run. Until then it counts as crashing.
+// The time is zero for other containers, and after an end that the node has caused.
+func RecoversAt(s *corev1.ContainerStatus) time.Time {
+	last := s.LastTerminationState.Terminated
+	if s.State.Running == nil || last == nil || last.Reason == "Fenced" || last.Reason == "ShimDied" {
+		return time.Time{}
+	}
+	ran := last.FinishedAt.Sub(last.StartedAt.Time)
+	if ran >= stableRun {
+		return time.Time{}
+	}
+	return s.State.Running.StartedAt.Add(min(2*ran+slack, time.Duration(s.RestartCount)*proofPerRestart))
+}

@@ -1,0 +1,86 @@
+package explain
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/consensus/raftlog"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/fairness"
+)
+
+// Path answers a GET with the parameters kind, namespace and name with a diagnosis.Diagnosis.
+const Path = "/holt/v1/diagnosis"
+
+const (
+	// connectTimeout bounds the connections to pods. requestTimeout bounds the wait for the state, and for the client.
+	connectTimeout = 5 * time.Second
+	requestTimeout = time.Minute
+)
+
+// limits bound the examinations of one server. A share is that of one user.
+var limits = fairness.Limits{Seats: 8, Share: 4, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
+
+// Diagnoses serves Path.
+type Diagnoses struct {
+	state raftlog.State
+	cfg   diagnosis.Config
+	authz admission.Authorizer
+	gate  *fairness.Gate
+}
+
+// NewDiagnoses returns the handler.
+func NewDiagnoses(state raftlog.State, cfg diagnosis.Config, authz admission.Authorizer) *Diagnoses {
+	return &Diagnoses{state, cfg, authz, fairness.New(limits)}
+}
+
+// Serve answers the request of an authenticated user.
+func (h *Diagnoses) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other examinations are under way: try again in a moment")
+	if !ok {
+		return
+	}
+	defer leave()
+	code, answer := h.answer(r, user)
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(requestTimeout)) // fails only on a closed connection
+	admin.WriteJSON(w, code, answer)
+}
+
+func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
+	query := r.URL.Query()
+	kind, known := diagnosis.KindNamed(query.Get("kind"))
+	key := fsm.Key{Resource: kind.Resource, Name: query.Get("name")}
+	if kind.Namespaced() {
+		key.Namespace = query.Get("namespace")
+	}
+	if !known || key.Name == "" || kind.Namespaced() && key.Namespace == "" || strings.ContainsAny(key.Namespace+key.Name, "/\x00") {
+		return failure(apierrors.NewBadRequest("give the parameters kind, namespace and name; holt why --help lists the kinds"))
+	}
+	if err := h.state.Linearize(ctx); err != nil {
+		return failure(apierrors.NewServiceUnavailable(err.Error()))
+	}
+	may, resource := rights.Of(ctx, h.authz, user), diagnosis.GroupResource(key.Resource)
+	if !may("get", key) {
+		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs the right to get it, which the user %q lacks", user.Name)))
+	}
+	v := h.state.View()
+	o, ok := v.Get(key)
+	if !ok {
+		return failure(apierrors.NewNotFound(resource, key.Name))
+	}
+	connecting, stop := context.WithTimeout(ctx, connectTimeout)
+	defer stop()
+	return http.StatusOK, (&diagnosis.Examiner{Config: h.cfg, View: v, Now: time.Now(), May: may}).Examine(connecting, o)
+}

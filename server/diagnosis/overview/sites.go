@@ -1,0 +1,71 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/sites/external"
+	"github.com/holt-project/holt/internal/sites/feed"
+	"github.com/holt-project/holt/internal/sites/gateway"
+	"github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/server/transport/sitefeed"
+)
+
+func checkLoadBalancers(r *Report, in Input) {
+	for _, o := range LoadBalancers(in.View) {
+		r.LoadBalancers.add(r.examine(in, o, false))
+	}
+}
+
+// LoadBalancers returns the Services that a report examines.
+func LoadBalancers(v fsm.View) []*fsm.Object {
+	return slices.DeleteFunc(slices.Collect(objects(v, "services")), func(o *fsm.Object) bool {
+		return o.Value.(*corev1.Service).Spec.Type != corev1.ServiceTypeLoadBalancer
+	})
+}
+
+func checkSites(r *Report, in Input) {
+	for _, o := range Sites(in.View) {
+		r.Sites.add(r.examine(in, o, false))
+	}
+}
+
+// Sites returns the Ingresses, Gateways and routes that a report examines. It leaves out the Ingresses of other controllers.
+func Sites(v fsm.View) (all []*fsm.Object) {
+	classes := sitefeed.IngressClasses(v)
+	for o := range objects(v, ingress.Resource) {
+		site := o.Value.(*networkingv1.Ingress)
+		hasClass := get[*networkingv1.IngressClass](v, ingress.ClassResource, "", ingress.ClassOf(site)) != nil
+		if classes.Serves(site) || !hasClass && len(site.Status.LoadBalancer.Ingress) == 0 {
+			all = append(all, o)
+		}
+	}
+	for _, resource := range []string{gateway.Gateways, gateway.HTTPRoutes, gateway.GRPCRoutes, gateway.TLSRoutes} {
+		all = slices.AppendSeq(all, objects(v, resource))
+	}
+	return all
+}
+
+// checkKeptHosts names the private hosts that sites reach only because they did before an upgrade.
+func checkKeptHosts(r *Report, in Input) {
+	record := sitefeed.Record(in.View)
+	if record == nil {
+		return
+	}
+	const object = "configmap/" + external.RecordName
+	for _, t := range slices.SortedFunc(maps.Keys(record.Kept), external.Target.Compare) {
+		reason := fmt.Sprintf("the %s %s in %s keeps %s from before the upgrade: list it under %s in %s, or delete its line",
+			t.Kind, t.Address(), t.Namespace, dualstack.Addrs(record.Kept[t]), feed.PrivateBackendsKey, feed.SettingsName)
+		if record.Pending(t) {
+			reason = fmt.Sprintf("the %s %s in %s may have any private address until all nodes have looked it up: "+
+				"upgrade them, or delete its line", t.Kind, t.Address(), t.Namespace)
+		}
+		r.add(Warning, external.RecordNamespace, object, reason, "kubectl edit "+object)
+	}
+}

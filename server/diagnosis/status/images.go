@@ -1,0 +1,49 @@
+package status
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/registry/replica"
+)
+
+// namedImages bounds the lost images that get a line each.
+const namedImages = 20
+
+// imageProblems names the lost images only on the leader, because all servers lack them.
+func imageProblems(missing []replica.Missing, leads bool) (problems []overview.OwnProblem) {
+	const restore = "holt push, or holt snapshot restore-images"
+	var lost, elsewhere []replica.Missing
+	for _, m := range slices.SortedFunc(slices.Values(missing), byImage) {
+		if !errors.Is(m.Cause, replica.ErrUnknown) {
+			elsewhere = append(elsewhere, m)
+		} else if leads {
+			lost = append(lost, m)
+		}
+	}
+	for i, m := range lost[:min(len(lost), namedImages+1)] {
+		reason := fmt.Sprintf("the image %s is missing: no server that answers has all its files", m.Image)
+		if i == namedImages {
+			reason = fmt.Sprintf("%d more images are missing", len(lost)-i)
+		}
+		problems = append(problems, overview.OwnProblem{Severity: overview.Error, Reason: reason, Command: restore})
+	}
+	if len(elsewhere) > 0 {
+		problems = append(problems, overview.OwnProblem{Severity: overview.Warning, Command: "kubectl get imagemanifests -A",
+			Reason: fmt.Sprintf("lacks %d of the pushed images, such as %s: %v", len(elsewhere), elsewhere[0].Image, elsewhere[0].Cause)})
+	}
+	return problems
+}
+
+func imageUploadProblems(failure, server string) []overview.OwnProblem {
+	if failure == "" {
+		return nil
+	}
+	return []overview.OwnProblem{{Severity: overview.Warning, Reason: "the pushed images in S3 are not up to date: " + failure,
+		Command: "journalctl -u holt@server   # on " + server}}
+}
+
+func byImage(a, b replica.Missing) int { return strings.Compare(a.Image.String(), b.Image.String()) }

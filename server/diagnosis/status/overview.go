@@ -1,0 +1,91 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/sitefeed"
+)
+
+// overviewTimeout bounds each wait for other servers.
+const overviewTimeout = 2 * time.Second
+
+// Overview serves the report of holt status. The API admits only users that may list all resources.
+func (r *Reporter) Overview(sites []sitefeed.Source, diagnoses diagnosis.Config, webhooks overview.Webhooks, peers http.RoundTripper) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET "+overview.Path, func(w http.ResponseWriter, req *http.Request) {
+		ctx, cancel := context.WithTimeout(req.Context(), overviewTimeout)
+		defer cancel()
+		var wg sync.WaitGroup
+		wg.Go(func() { _ = r.cfg.Raft.Linearize(ctx) }) // without a leader the report shows this server's state
+		servers := r.Servers(req.Context(), peers)
+		wg.Wait()
+		leader, _, _ := r.cfg.Raft.Leader()
+		starting := stillStarting(r.cfg.Raft) != nil
+		admin.WriteJSON(w, http.StatusOK, overview.Build(req.Context(), overview.Input{Server: r.cfg.Name, Leader: leader, Servers: servers,
+			Starting: starting, View: r.cfg.Store.View(), Sites: sites, Diagnoses: diagnoses, Webhooks: webhooks, Now: time.Now()}))
+	})
+	return mux
+}
+
+// Servers asks all servers for their state. It waits a few seconds for a server that does not answer.
+func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []overview.Server {
+	members := r.cfg.Raft.Group().Observe(ctx)
+	var last uint64
+	for _, m := range members {
+		if m.Health != nil {
+			last = max(last, m.Health.Last)
+		}
+	}
+	servers := make([]overview.Server, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		out := &servers[i]
+		if *out = (overview.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil}); !out.Alive {
+			continue
+		}
+		out.Lag = last - min(last, m.Health.Applied)
+		wg.Go(func() {
+			st, ok := fetchStatus(ctx, peers, m.Address)
+			if ok {
+				out.Version, out.BackupSeconds, out.Problems = cmp.Or(st.Version, "older"), st.BackupSeconds, st.Problems
+				out.Elections = st.Elections
+			}
+			if ok && st.Backups != nil {
+				out.LastBackup, out.BackupError = st.Backups.Newest, st.Backups.Error
+				if copies := st.Backups.S3; copies != nil {
+					out.S3Folder, out.LastS3Backup, out.S3Error = copies.Dir, copies.Newest, copies.Error
+				}
+			}
+		})
+	}
+	wg.Wait()
+	slices.SortFunc(servers, func(a, b overview.Server) int { return cmp.Compare(a.Name, b.Name) })
+	return servers
+}
+
+func fetchStatus(ctx context.Context, peers http.RoundTripper, address string) (st Status, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+address+join.PathStatus, nil)
+	if err != nil {
+		return st, false
+	}
+	resp, err := peers.RoundTrip(req)
+	if err != nil {
+		return st, false
+	}
+	defer resp.Body.Close()
+	ok = resp.StatusCode == http.StatusOK && json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&st) == nil
+	return st, ok
+}

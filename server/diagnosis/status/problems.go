@@ -1,0 +1,66 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/cluster/keyring"
+	"github.com/holt-project/holt/server/cluster/virtualip"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+)
+
+// stillStarting returns the reason why a server has not caught up yet, or nil. It does not wait.
+func stillStarting(raft *consensus.Server) error {
+	expired, cancel := context.WithCancel(context.Background())
+	cancel()
+	return raft.CaughtUp(expired)
+}
+
+// startProblems reports a server that has not caught up.
+func startProblems(raft *consensus.Server) []overview.OwnProblem {
+	err := stillStarting(raft)
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, consensus.ErrNoQuorum) { // the full message would send the reader of holt status to holt status
+		err = fmt.Errorf("%w: it waits for a leader", consensus.ErrCatchingUp)
+	}
+	return []overview.OwnProblem{{Severity: overview.Warning, Reason: "serves no clients: " + err.Error(), Command: "holt member list"}}
+}
+
+// virtualIPProblems names a machine that answers for the virtual IP while this server holds it.
+func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []overview.OwnProblem {
+	if holder == nil {
+		return nil
+	}
+	rival := holder.Rival()
+	if rival == nil {
+		return nil
+	}
+	return []overview.OwnProblem{{Severity: overview.Error, Command: "ip address show to " + ip.String(), Reason: fmt.Sprintf(
+		"the machine %s also answers for the virtual IP %s: remove the address there, "+
+			"or let the switches between the servers pass EtherType 0x88b5", rival, ip)}}
+}
+
+// backupProblems warns if backups are stored elsewhere, but their key has never been exported. Only the leader warns
+// of the files of holt snapshot save, so that the warning appears once.
+func backupProblems(v fsm.View, uploads, leads bool) []overview.OwnProblem {
+	for i, key := range keyring.Listed(v) {
+		where := "holt snapshot save has written backups"
+		switch {
+		case key.Exported:
+			continue
+		case uploads && i == 0:
+			where = "the backups in S3 are encrypted"
+		case !leads || !key.Saved:
+			continue
+		}
+		return []overview.OwnProblem{{Severity: overview.Warning, Command: keyring.ExportCommand(key.ID),
+			Reason: fmt.Sprintf("%s with key %s, which has never been exported: they are lost with the servers", where, key.ID)}}
+	}
+	return nil
+}

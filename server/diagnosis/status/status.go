@@ -1,0 +1,102 @@
+package status
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/cluster/keyring"
+	"github.com/holt-project/holt/server/cluster/virtualip"
+	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/registry/imagebackup"
+	"github.com/holt-project/holt/server/registry/replica"
+)
+
+// Config describes the server that a Reporter reports on.
+type Config struct {
+	Name, Version string
+	// BackupInterval and HeartbeatTimeout are the configured values.
+	BackupInterval, HeartbeatTimeout time.Duration
+
+	Store   *fsm.Store
+	Raft    *consensus.Server
+	Keyring *keyring.Manager
+	Backups backup.Service
+	Images  *replica.Replica
+	// ImageUploader may be nil.
+	ImageUploader *imagebackup.Uploader
+	// Holder competes for VirtualIP. It is nil without a virtual IP.
+	Holder    *virtualip.Address
+	VirtualIP netip.Addr
+	Log       *slog.Logger
+}
+
+// Reporter reports on one server.
+type Reporter struct {
+	cfg   Config
+	speed machineSpeed
+}
+
+// New makes a Reporter.
+func New(c Config) *Reporter { return &Reporter{cfg: c} }
+
+// Run measures the machine's speed, and logs a warning while the state nears a limit, until ctx ends.
+func (r *Reporter) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	wg.Go(func() { r.speed.run(ctx, r.cfg.Raft, r.cfg.Log) })
+	wg.Go(func() { logCapacity(ctx, r.cfg.Raft, r.cfg.Log) })
+	wg.Wait()
+}
+
+// Status is the response of /holt/v1/status.
+type Status struct {
+	Name         string `json:"name"`
+	Role         string `json:"role"`
+	Voter        bool   `json:"voter"`
+	Leader       string `json:"leader"`
+	Term         uint64 `json:"term"`
+	CommitIndex  uint64 `json:"commitIndex"`
+	AppliedIndex uint64 `json:"appliedIndex"`
+	Revision     uint64 `json:"revision"`
+	Digest       string `json:"digest"`
+	// Keys names the keys that encrypt the server's disk. It is nil if the disk cannot be read now.
+	Keys *keyring.Use `json:"keys"`
+	// Backups is nil if the server has no schedule.
+	Backups *backup.Status `json:"snapshots,omitempty"`
+	// Release v0.1.0 does not report the interval of its backups, nor its version.
+	BackupSeconds int64              `json:"snapshotIntervalSeconds,omitempty"`
+	Version       string             `json:"version,omitempty"`
+	Elections     overview.Elections `json:"elections"`
+	// Problems appear in holt status under this server's name. Release v0.2.0 reports none.
+	Problems []overview.OwnProblem `json:"problems,omitempty"`
+}
+
+// Own returns this server's status.
+func (r *Reporter) Own() Status {
+	st := r.cfg.Raft.Status()
+	out := Status{Name: st.Name, Role: st.Role, Voter: st.Voter, Leader: st.Leader, Term: st.Term, CommitIndex: st.CommitIndex,
+		AppliedIndex: st.AppliedIndex, Revision: st.Revision, Digest: st.Digest, Backups: r.cfg.Backups.Status(),
+		BackupSeconds: int64(r.cfg.BackupInterval.Seconds()), Version: r.cfg.Version}
+	out.Elections = overview.Elections{Count: st.Elections, WindowSeconds: int64(consensus.ElectionWindow.Seconds()),
+		HeartbeatMillis: st.HeartbeatTimeout.Milliseconds(), ConfiguredMillis: r.cfg.HeartbeatTimeout.Milliseconds()}
+	if use, err := r.cfg.Keyring.Use(); err == nil {
+		out.Keys = &use
+	}
+	out.Problems = slices.Concat(
+		// Each line is one source of problems. A source must answer at once.
+		r.speed.problems(r.cfg.Name, st.Syncs),
+		virtualIPProblems(r.cfg.Holder, r.cfg.VirtualIP),
+		backupProblems(r.cfg.Store.View(), r.cfg.Backups.Uploads(), st.Leader == st.Name),
+		imageProblems(r.cfg.Images.Missing(), st.Leader == st.Name),
+		imageUploadProblems(r.cfg.ImageUploader.Failure(), r.cfg.Name),
+		startProblems(r.cfg.Raft),
+		capacityProblems(r.cfg.Raft),
+	)
+	return out
+}

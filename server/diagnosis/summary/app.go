@@ -1,0 +1,127 @@
+package summary
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+// maxWord bounds a short text that a node or a user writes, in characters.
+const maxWord = 256
+
+// PodOf sums up a pod. The registry has kubectl's columns.
+func PodOf(v fsm.View, reg *kinds.Registry, o *fsm.Object, state apps.State) Pod {
+	pod := o.Value.(*corev1.Pod)
+	out := Pod{App: apps.ID(apps.Of(v, o)), Node: pod.Spec.NodeName, State: state, Restarts: restarts(pod)}
+	if state != apps.Ready {
+		const statusColumn = 1
+		out.Reason = diagnosis.OneLine(fmt.Sprint(reg.ByStore(o.Resource).Row(pod, time.Time{})[statusColumn]), maxWord)
+	}
+	return out
+}
+
+func restarts(pod *corev1.Pod) (n int) {
+	for _, all := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
+		for i := range all {
+			n += int(all[i].RestartCount)
+		}
+	}
+	return n
+}
+
+// AppOf sums up an app, without its hosts.
+func AppOf(v fsm.View, o *fsm.Object, s apps.Status, usage Usage) App {
+	out := App{Health: s.Health, Ready: s.Ready, Desired: s.Desired, Images: Images(Template(o.Value)), Changed: changed(o.Value)}
+	running := slices.DeleteFunc(apps.Pods(v, o), podrules.HasEnded)
+	for _, pod := range running {
+		use, requests := usage.Pod(pod), podrules.ReadHeldRequests(pod)
+		out.Restarts += restarts(pod)
+		out.CPU.Used += use.CPU
+		out.Memory.Used += use.Memory
+		out.CPU.Requested += requests.Cpu().AsApproximateFloat64()
+		out.Memory.Requested += requests.Memory().AsApproximateFloat64()
+	}
+	out.CPU.Limit, out.Memory.Limit = limit(running, corev1.ResourceCPU), limit(running, corev1.ResourceMemory)
+	out.CPU, out.Memory = out.CPU.rounded(), out.Memory.rounded()
+	return out
+}
+
+// limit is zero unless each pod has a limit.
+func limit(pods []*corev1.Pod, name corev1.ResourceName) (sum float64) {
+	for _, pod := range pods {
+		q := podrules.EnforcedLimit(&pod.Spec, name)
+		if q.IsZero() {
+			return 0
+		}
+		sum += q.AsApproximateFloat64()
+	}
+	return sum
+}
+
+// Template returns the template of an app's pods. A pod is its own template.
+func Template(app fsm.Value) *corev1.PodTemplateSpec {
+	switch a := app.(type) {
+	case *appsv1.Deployment:
+		return &a.Spec.Template
+	case *appsv1.StatefulSet:
+		return &a.Spec.Template
+	case *appsv1.DaemonSet:
+		return &a.Spec.Template
+	case *appsv1.ReplicaSet:
+		return &a.Spec.Template
+	case *batchv1.Job:
+		return &a.Spec.Template
+	case *batchv1.CronJob:
+		return &a.Spec.JobTemplate.Spec.Template
+	case *corev1.ReplicationController:
+		return cmp.Or(a.Spec.Template, &corev1.PodTemplateSpec{})
+	case *corev1.Pod:
+		return &corev1.PodTemplateSpec{ObjectMeta: a.ObjectMeta, Spec: a.Spec}
+	}
+	return &corev1.PodTemplateSpec{}
+}
+
+// Images returns the distinct images of the containers and sidecars.
+func Images(t *corev1.PodTemplateSpec) []string {
+	const maxImages = 20
+	images := []string{}
+	for c := range podrules.ContainersAndSidecars(&t.Spec) {
+		if image := diagnosis.OneLine(c.Image, maxWord); len(images) < maxImages && !slices.Contains(images, image) {
+			images = append(images, image)
+		}
+	}
+	return images
+}
+
+// changed returns the last write of a manager that owns a part of the spec.
+func changed(obj metav1.Object) time.Time {
+	last := obj.GetCreationTimestamp().Time
+	for _, m := range obj.GetManagedFields() {
+		if m.Time != nil && m.Time.After(last) && m.FieldsV1 != nil && bytes.Contains(m.FieldsV1.GetRawBytes(), []byte(`"f:spec"`)) {
+			last = m.Time.Time
+		}
+	}
+	return last.UTC()
+}
+
+// VisibleID returns the app's ID, or "" if the key is zero or the user may not list the app.
+func VisibleID(app fsm.Key, may rights.May) string {
+	if app.Name == "" || !may.List(app.Resource, app.Namespace) {
+		return ""
+	}
+	return apps.ID(app)
+}

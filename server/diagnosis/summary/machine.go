@@ -1,0 +1,81 @@
+package summary
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/controllers/nodelifecycle"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+// MachineOf sums up a node. defaultSeconds is the toleration that admission gives replicas.
+func MachineOf(v fsm.View, n *corev1.Node, usage Usage, defaultSeconds int64, now time.Time) Machine {
+	m := Machine{State: Ready, Node: true, Cordoned: n.Spec.Unschedulable, Version: overview.NodeVersion(n)}
+	if i := slices.IndexFunc(n.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Type == corev1.NodeInternalIP }); i >= 0 {
+		m.Address = diagnosis.OneLine(n.Status.Addresses[i].Address, maxWord)
+	}
+	if !podrules.NodeReady(n) {
+		c := ptr.Deref(podrules.NodeReadyCondition(n), corev1.NodeCondition{LastTransitionTime: n.CreationTimestamp})
+		m.State, m.Since = NotReady, c.LastTransitionTime.UTC()
+	}
+	use := usage[n.Name]
+	if fence.Lost(n) {
+		m.State, m.EvictAt, use = Lost, nextEviction(v, n, defaultSeconds, now), NodeUsage{}
+	}
+	var load diagnosis.Load
+	load.Add(v, n)
+	amount := func(name corev1.ResourceName, used float64) Amount {
+		requested, allocatable := load.Of(name)
+		return Amount{used, requested, allocatable}.rounded()
+	}
+	m.CPU, m.Memory, m.Disk = amount(corev1.ResourceCPU, use.machine.CPU), amount(corev1.ResourceMemory, use.machine.Memory), use.disk
+	m.Pods = int(amount(corev1.ResourcePods, 0).Requested)
+	return m
+}
+
+// nextEviction may be in the past, because only the leader knows whether it holds evictions back.
+func nextEviction(v fsm.View, n *corev1.Node, defaultSeconds int64, now time.Time) (next time.Time) {
+	noHold := func() time.Time { return time.Time{} }
+	for o := range v.ByIndex("pods", kinds.ByNode, n.Name) {
+		if pod := o.Value.(*corev1.Pod); podutil.Active(pod) {
+			at, _ := nodelifecycle.ToleratedUntil(v, pod, n, defaultSeconds, noHold, now)
+			next = apps.Earlier(next, at)
+		}
+	}
+	return next.UTC()
+}
+
+// VolumeOf sums up a claim. As in a diagnosis, a volume's node, health and use belong to its claim.
+func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may rights.May) Volume {
+	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[volumeutil.SelectedNode],
+		Size: Amount{Requested: c.Spec.Resources.Requests.Storage().AsApproximateFloat64(), Limit: c.Status.Capacity.Storage().AsApproximateFloat64()}}
+	if record, _ := volumeutil.ClaimRecord(v, c.Namespace, c.Name); record != nil {
+		if out.Health = string(record.Spec.Health(volumeutil.NodesReady(v)).Health); record.Spec.Mirror != nil {
+			out.Node = record.Spec.Mirror.Primary
+		}
+	}
+	for o := range v.ByIndex("pods", kinds.ByClaim, c.Namespace+"/"+c.Name) {
+		out.App = VisibleID(apps.Of(v, o), may)
+		if pod := o.Value.(*corev1.Pod); podutil.Active(pod) {
+			out.Node = cmp.Or(pod.Spec.NodeName, out.Node)
+			break
+		}
+	}
+	out.Size.Used = number(usage[out.Node].Claims[nodestats.ClaimRef{Namespace: c.Namespace, Name: c.Name}].UsedBytes)
+	out.Size, out.Node = out.Size.rounded(), diagnosis.OneLine(out.Node, maxWord)
+	return out
+}

@@ -1,0 +1,146 @@
+package changes
+
+import (
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/protected"
+)
+
+// batch records the events that lead to one view.
+type batch struct {
+	*recorder
+	view fsm.View
+	now  time.Time
+	// late says that the events may be older than maxDelay.
+	late bool
+	// ended has the deletions of namespaces by name, in their order.
+	ended map[string][]*fsm.Object
+	// skipped has the reasons of the batch's gaps.
+	skipped map[stream]string
+}
+
+func (b *batch) record() {
+	b.budget.renew(b.now)
+	all, complete := b.eventsUpTo(b.view.Revision())
+	if !complete {
+		if b.skipped[stream{}], b.checkDue = reasonReplaced, b.now; b.late {
+			b.skipped[stream{}] = reasonAbsent
+		}
+	}
+	b.ended = map[string][]*fsm.Object{}
+	for _, e := range all {
+		switch o := e.Object; {
+		case e.Type != fsm.Deleted:
+		case o.Resource == namespaces:
+			b.ended[o.Name] = append(b.ended[o.Name], o)
+		case o.Resource == pods:
+			b.departed.add(o.Value.GetUID(), b.appOf(o))
+		}
+	}
+	for _, e := range all {
+		b.event(e)
+	}
+	b.serverHealth()
+	if !b.checkDue.IsZero() && !b.now.Before(later(b.checkDue, b.checkAllowed)) {
+		b.checkHealth()
+	}
+}
+
+func (b *batch) event(e fsm.Event) {
+	o := e.Object
+	workload := apps.ID(fsm.Key{Resource: o.Resource}) != ""
+	if workload || o.Resource == nodes {
+		b.checkDue = b.now
+	}
+	switch {
+	case protected.Locked(o.Key):
+	case o.Resource == events:
+		b.reported(e)
+	case o.Resource == pods:
+		b.pod(e)
+	case workload && apps.Of(b.view, o) != o.Key: // the ReplicaSets of a Deployment, and the Jobs of a CronJob
+	case o.Resource == nodes && e.Type == fsm.Modified:
+		b.write(e)
+		b.nodeHealth(o)
+	default:
+		b.write(e)
+	}
+}
+
+// namespaceUID returns "" for the empty namespace, which always exists.
+func namespaceUID(v fsm.View, namespace string) (uid string, exists bool) {
+	if o, ok := v.Get(fsm.Key{Resource: namespaces, Name: namespace}); ok {
+		return string(o.Value.GetUID()), true
+	}
+	return "", namespace == ""
+}
+
+// streamOf returns the stream of the namespace that existed at the object's revision. A Namespace is in its own stream.
+func (b *batch) streamOf(o *fsm.Object, class typeSet) stream {
+	if o.Resource == namespaces {
+		return stream{o.Name, string(o.Value.GetUID()), class}
+	}
+	for _, namespace := range b.ended[o.Namespace] {
+		if namespace.Revision > o.Revision {
+			return b.streamOf(namespace, class)
+		}
+	}
+	uid, _ := namespaceUID(b.view, o.Namespace)
+	return stream{o.Namespace, uid, class}
+}
+
+func (b *batch) appOf(o *fsm.Object) string {
+	if apps.ID(o.Key) == "" {
+		return ""
+	}
+	return apps.ID(apps.Of(b.view, o))
+}
+
+// affords takes a cost from the budget, or notes a gap.
+func (b *batch) affords(s stream, cost time.Duration) bool {
+	ok := b.budget.take(s, cost)
+	if !ok {
+		b.skipped[s] = reasonStorm
+	}
+	return ok
+}
+
+// emit records a change of an object. r.Time is the time that the object states for the change, or zero.
+func (b *batch) emit(o *fsm.Object, r record) {
+	if s := b.streamOf(o, classOf(r.Type)); b.affords(s, recordCost) {
+		b.identify(&r, o)
+		b.add(s, &r)
+	}
+}
+
+func (b *batch) identify(r *record, o *fsm.Object) {
+	r.revision, r.Resource, r.Namespace, r.Name, r.App = o.Revision, kinds.PublicName(o.Resource), o.Namespace, o.Name, b.appOf(o)
+	r.Kind = strings.ToLower(o.Value.GetObjectKind().GroupVersionKind().Kind)
+	switch v := o.Value.(type) {
+	case *corev1.Pod:
+		r.Node = v.Spec.NodeName
+	case *corev1.Node:
+		r.Node = v.Name
+	}
+}
+
+// add dates a record by the clock. A late record keeps its object's time if that is plausible, and otherwise leaves a gap.
+// A late change of health is then recorded at the end of the gap.
+func (b *batch) add(s stream, r *record) {
+	if !b.late {
+		r.Time = time.Now()
+	} else if r.Time.Before(b.seen.Add(-maxDelay)) || r.Time.After(b.now) {
+		b.skipped[stream{}], r.Time = reasonAbsent, b.now
+		if r.Type != Unhealthy && r.Type != Healthy {
+			return
+		}
+	}
+	b.journal.add(s, r)
+	b.journal.faults.note(s, r)
+}

@@ -1,0 +1,98 @@
+package changes
+
+import (
+	"cmp"
+	"fmt"
+	"math/bits"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/diff"
+	"github.com/holt-project/holt/server/objects/protected"
+)
+
+// reported records an Event under the name of its object.
+func (b *batch) reported(e fsm.Event) {
+	event := e.Object.Value.(*corev1.Event)
+	if e.Type == fsm.Deleted || e.Type == fsm.Modified && !isNews(e.Prev.Value.(*corev1.Event), event) {
+		return
+	}
+	ref := &event.InvolvedObject
+	key := fsm.Key{Namespace: event.Namespace, Name: ref.Name} // an Event cannot write into the history of another namespace
+	if k := b.Kinds.ByGroupKind(ref.GroupVersionKind().GroupKind()); k != nil {
+		if key.Resource = k.StoredAs(); !k.Namespaced && ref.Namespace == "" {
+			key.Namespace = ""
+		}
+	}
+	s := b.streamOf(e.Object, routine)
+	if protected.Locked(key) || !b.affords(s, recordCost) {
+		return
+	}
+	r := eventRecord(event)
+	r.revision, r.Resource, r.Namespace, r.Name = e.Object.Revision, kinds.PublicName(key.Resource), key.Namespace, key.Name
+	if o, exists := b.view.Get(key); exists {
+		r.App = b.appOf(o)
+	} else if key.Resource == pods {
+		r.App = b.departed.app(ref.UID, key.Namespace)
+	} else {
+		r.App = apps.ID(key)
+	}
+	if key.Resource == nodes && key.Namespace == "" {
+		r.Node = key.Name
+	}
+	b.add(s, &r)
+}
+
+func eventRecord(event *corev1.Event) (r record) {
+	count, at := occurrence(event)
+	r.Change = Change{Type: Event, Time: at, Kind: strings.ToLower(event.InvolvedObject.Kind), Node: event.Source.Host,
+		Author: cmp.Or(event.ReportingController, event.Source.Component), Summary: event.Reason}
+	if count > 1 {
+		r.Summary += fmt.Sprintf(" (%d times)", count)
+	}
+	if r.Summary += ": " + strings.Join(strings.Fields(clip(event.Message, maxText)), " "); len(r.Summary) > maxText {
+		r.diff = encodeFields([]diff.Field{{Path: "message", To: clip(event.Message, 4*maxText)}})
+	}
+	if event.Type == corev1.EventTypeWarning {
+		r.Severity = Warning
+	}
+	return r
+}
+
+func occurrence(e *corev1.Event) (count uint32, at time.Time) {
+	if e.Series != nil {
+		return uint32(max(0, e.Series.Count)), e.Series.LastObservedTime.Time
+	}
+	return uint32(max(0, e.Count)), cmp.Or(e.LastTimestamp.Time, e.EventTime.Time, e.CreationTimestamp.Time)
+}
+
+// isNews thins out the repetitions of an Event: to each doubling of its count, and one in each hour.
+func isNews(old, e *corev1.Event) bool {
+	oldCount, oldTime := occurrence(old)
+	count, at := occurrence(e)
+	return old.Message != e.Message || bits.Len32(oldCount) != bits.Len32(count) || !oldTime.Truncate(time.Hour).Equal(at.Truncate(time.Hour))
+}
+
+// departed remembers the apps of the pods that were deleted last, because a pod's last Events may arrive after its deletion.
+type departed struct{ newer, older map[types.UID]string }
+
+func (d *departed) add(pod types.UID, app string) {
+	const generation = 256
+	if d.newer == nil || len(d.newer) >= generation {
+		d.newer, d.older = map[types.UID]string{}, d.newer
+	}
+	d.newer[pod] = app
+}
+
+func (d *departed) app(pod types.UID, namespace string) string {
+	if app := cmp.Or(d.newer[pod], d.older[pod]); strings.HasPrefix(app, namespace+"/") {
+		return app
+	}
+	return ""
+}

@@ -1,0 +1,60 @@
+package changes
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/fairness"
+)
+
+// queryTimeout bounds a search, and then the wait for the client.
+const queryTimeout = 20 * time.Second
+
+// queryLimits bound the queries of one server. A share is that of one user.
+var queryLimits = fairness.Limits{Seats: 4, Share: 2, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
+
+// Serve answers the request of an authenticated user. It needs no leader. Each of its 403 and 404 says "the history".
+func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
+	q, err := parseQuery(r.URL.RawQuery, h.cfg.Kinds)
+	s := &search{query: q, may: rights.Of(r.Context(), h.cfg.Authz, user), named: q.object()}
+	switch {
+	case h.cfg.Off:
+		admin.WriteStatus(w, http.StatusNotFound, "the history is off on this server: start it without --history=false")
+	case err != nil:
+		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
+	case s.named.Name != "" && !s.may("get", s.named) && !s.mayList(s.named.Resource, stream{Namespace: s.named.Namespace}):
+		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("the history of %s needs the right to get it, which the user %q lacks", s.named, user.Name))
+	default:
+		h.answer(w, r, user, s)
+	}
+}
+
+func (h *History) answer(w http.ResponseWriter, r *http.Request, user auth.User, s *search) {
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other queries of the history are under way: try again in a moment")
+	if !ok {
+		return
+	}
+	defer leave()
+	ctx, cancel := context.WithTimeout(r.Context(), queryTimeout)
+	defer cancel()
+	var page Page
+	var err error
+	select {
+	case <-h.journal.loaded:
+		s.view = h.cfg.Store.View()
+		page, err = h.search(ctx, s)
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(queryTimeout)) // fails only on a closed connection
+	if err != nil {
+		admin.WriteStatus(w, http.StatusServiceUnavailable, "this server's disk is too slow to read the history: try again, or ask another server")
+		return
+	}
+	admin.WriteJSON(w, http.StatusOK, page)
+}

@@ -1,0 +1,152 @@
+package changes
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+)
+
+const (
+	maxFaults = 2000
+	// A check of all apps is followed by a pause, which grows with the cluster and with the duration of the check.
+	minCheckPause       = 500 * time.Millisecond
+	checkPausePerObject = 100 * time.Microsecond
+	checkPauseFactor    = 10
+)
+
+// faults has the apps and nodes whose last record is Unhealthy.
+type faults map[subject]Severity
+
+// subject is an app or a node. uid is that of the app's namespace.
+type subject struct{ uid, app, node string }
+
+func subjectOf(s stream, r *record) subject {
+	if r.App != "" {
+		return subject{uid: s.UID, app: r.App}
+	}
+	return subject{node: r.Name}
+}
+
+func (f faults) note(s stream, r *record) {
+	if key := subjectOf(s, r); r.Type == Healthy {
+		delete(f, key)
+	} else if r.Type == Unhealthy && f.hasRoom(key) {
+		f[subject{key.uid, strings.Clone(key.app), strings.Clone(key.node)}] = Severity(strings.Clone(string(r.Severity)))
+	}
+}
+
+func (f faults) hasRoom(key subject) bool { return len(f) < maxFaults || f[key] != "" }
+
+func (f faults) replay(s stream, lines string) {
+	var r record
+	for line := range strings.Lines(lines) {
+		r.parse(line)
+		f.note(s, &r)
+	}
+}
+
+// checkHealth compares all apps and nodes with their last records. So the health is right again after a gap.
+func (b *batch) checkHealth() {
+	began := time.Now()
+	b.checkDue = time.Time{}
+	for key := range b.journal.faults {
+		b.closeIfGone(key)
+	}
+	for o := range b.view.List(nodes, "") {
+		b.nodeHealth(o)
+	}
+	for _, k := range apps.Kinds {
+		for o := range b.view.List(k.Resource, "") {
+			if apps.Is(o) {
+				b.appHealth(o)
+			}
+		}
+	}
+	b.checkAllowed = began.Add(max(minCheckPause, checkPausePerObject*time.Duration(b.view.Len()), checkPauseFactor*time.Since(began)))
+}
+
+// appHealth leaves an app's record alone while it is progressing, because the app may still fail.
+func (b *batch) appHealth(o *fsm.Object) {
+	status := apps.StatusOf(b.view, o, b.now)
+	b.checkDue = apps.Earlier(b.checkDue, status.Recheck)
+	severity := map[apps.Health]Severity{apps.Degraded: Warning, apps.Down: Error}[status.Health]
+	if status.Health == apps.Progressing || !b.turns(o, severity) {
+		return
+	}
+	r := b.healthRecord(o, severity, string(status.Health))
+	if status.Desired > 0 {
+		r.Summary += fmt.Sprintf(": %d of %d ready", status.Ready, status.Desired)
+	}
+	for _, pod := range apps.Pods(b.view, o) {
+		revision, _ := strconv.ParseUint(pod.ResourceVersion, 10, 64) // the store sets it
+		r.revision = max(r.revision, revision)
+	}
+	b.add(b.streamOf(o, failures), &r)
+}
+
+func (b *batch) nodeHealth(o *fsm.Object) {
+	node := o.Value.(*corev1.Node)
+	ready := podrules.NodeReadyCondition(node)
+	severity, summary := Severity(""), "ready"
+	switch joined := node.CreationTimestamp.Add(setupTime); {
+	case ready == nil:
+		return
+	case ready.Status == corev1.ConditionUnknown:
+		severity, summary = Error, "lost"
+	case ready.Status == corev1.ConditionFalse && b.now.Before(joined):
+		b.checkDue = apps.Earlier(b.checkDue, joined)
+		return
+	case ready.Status == corev1.ConditionFalse:
+		severity, summary = Warning, "not ready: "+ready.Message
+	}
+	if b.turns(o, severity) {
+		r := b.healthRecord(o, severity, summary)
+		r.Time = ready.LastTransitionTime.Time
+		b.add(b.streamOf(o, failures), &r)
+	}
+}
+
+// turns reports whether the severity differs from the object's last record, and can be recorded now.
+func (b *batch) turns(o *fsm.Object, severity Severity) bool {
+	s := b.streamOf(o, failures)
+	key := subjectOf(s, &record{Change: Change{App: apps.ID(o.Key), Name: o.Name}})
+	if b.journal.faults[key] == severity {
+		return false
+	}
+	if b.journal.faults.hasRoom(key) && b.budget.take(s, recordCost) {
+		return true
+	}
+	b.skipped[s], b.checkDue = reasonStorm, apps.Earlier(b.checkDue, b.budget.ends)
+	return false
+}
+
+func (b *batch) healthRecord(o *fsm.Object, severity Severity, summary string) record {
+	r := record{part: string(severity), Change: Change{Type: Unhealthy, Severity: severity, Summary: summary}}
+	if severity == "" {
+		r.Type = Healthy
+	}
+	b.identify(&r, o)
+	return r
+}
+
+// closeIfGone ends the fault of a machine or an app that no longer exists.
+func (b *batch) closeIfGone(of subject) {
+	key, kind := fsm.Key{Resource: nodes, Name: of.node}, "node"
+	if app, ok := apps.Parse(of.app); ok {
+		key, kind = app, strings.Split(of.app, "/")[1]
+	}
+	uid, _ := namespaceUID(b.view, key.Namespace)
+	_, isServer := b.servers[of.node]
+	if o, exists := b.view.Get(key); isServer || exists && uid == of.uid && b.appOf(o) == of.app {
+		return
+	}
+	b.add(stream{key.Namespace, of.uid, failures}, &record{revision: b.view.Revision(), part: of.app + of.node, Change: Change{Type: Healthy,
+		Resource: key.Resource, Kind: kind, Namespace: key.Namespace, Name: key.Name, App: of.app, Node: of.node, Summary: "no longer exists"}})
+}

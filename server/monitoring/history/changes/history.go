@@ -1,0 +1,77 @@
+package changes
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/transport/fairness"
+)
+
+// stopTimeout bounds how long a stopping server waits for the disk.
+const stopTimeout = 2 * time.Second
+
+// Cluster tells whether this server's state is current.
+type Cluster interface {
+	Linearize(ctx context.Context) error
+	Leader() (name, address string, self bool)
+}
+
+// Config is what a History works with.
+type Config struct {
+	// Dir belongs to the History. Off removes it, and records nothing.
+	Dir       string
+	Off       bool
+	ClusterID string
+	Keys      *encryption.Holder
+	Kinds     *kinds.Registry
+	Store     *fsm.Store
+	Cluster   Cluster
+	// Servers tells which members of Raft answer in gossip.
+	Servers func() map[string]bool
+	Authz   auth.Rules
+	Log     *slog.Logger
+}
+
+// History records the changes that one server sees, and serves Path.
+type History struct {
+	cfg       Config
+	firstRing encryption.Ring
+	journal   *journal
+	folder    folder
+	gate      *fairness.Gate
+}
+
+// New must be called before the key ring follows the cluster, because the files may need a key that was dropped meanwhile.
+func New(c Config) *History {
+	return &History{c, c.Keys.Ring(), newJournal(), folder{c.Dir, c.ClusterID}, fairness.New(queryLimits)}
+}
+
+// Run records until ctx ends, and then saves the newest changes.
+func (h *History) Run(ctx context.Context) {
+	if h.cfg.Off {
+		if err := os.RemoveAll(h.cfg.Dir); err != nil {
+			h.cfg.Log.Warn("the history of changes is off, but its files cannot be removed", "error", err)
+		}
+		return
+	}
+	recording, stop := context.WithCancel(context.WithoutCancel(ctx))
+	saved := make(chan struct{})
+	go func() {
+		defer close(saved)
+		a := archive{journal: h.journal, folder: h.folder, keys: h.cfg.Keys, view: h.cfg.Store.View, log: h.cfg.Log}
+		a.run(recording, h.firstRing)
+	}()
+	newRecorder(h.cfg, h.journal).run(ctx)
+	stop()
+	select {
+	case <-saved:
+	case <-time.After(stopTimeout):
+		h.cfg.Log.Warn("the disk is too slow to save the history of changes, which may get a gap", "folder", h.cfg.Dir)
+	}
+}

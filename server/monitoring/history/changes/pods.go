@@ -1,0 +1,116 @@
+package changes
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/objects/podutil"
+)
+
+// pod records the life of a pod. The creation and deletion of a controller's pod are transitions, and not writes.
+func (b *batch) pod(e fsm.Event) {
+	o, pod := e.Object, e.Object.Value.(*corev1.Pod)
+	controlled := metav1.GetControllerOfNoCopy(pod) != nil
+	switch {
+	case e.Type != fsm.Modified && !controlled:
+		b.write(e)
+	case e.Type == fsm.Added:
+		b.emit(o, transition("", "created", pod.CreationTimestamp.Time))
+	case e.Type == fsm.Deleted:
+		b.emit(o, transition("", "deleted", time.Time{}))
+	case beginsDeletion(e):
+		b.emit(o, transition("", "terminating", deletionTime(pod)))
+	case pod.DeletionTimestamp == nil:
+		old := e.Prev.Value.(*corev1.Pod)
+		if !controlled || old.Generation != pod.Generation || !maps.Equal(old.Labels, pod.Labels) {
+			b.write(e)
+		}
+		b.containers(o, old.Status.InitContainerStatuses, pod.Status.InitContainerStatuses)
+		b.containers(o, old.Status.ContainerStatuses, pod.Status.ContainerStatuses)
+		if r := podTransition(old, pod); r.Type != "" {
+			b.emit(o, r)
+		}
+	}
+}
+
+func transition(severity Severity, summary string, at time.Time) record {
+	return record{Change: Change{Type: Pod, Severity: severity, Summary: summary, Time: at}}
+}
+
+func podTransition(old, pod *corev1.Pod) record {
+	since := func(t corev1.PodConditionType) time.Time {
+		if c := podutil.Condition(pod, t); c != nil {
+			return c.LastTransitionTime.Time
+		}
+		return time.Time{}
+	}
+	switch phase := pod.Status.Phase; {
+	case phase != old.Status.Phase && phase == corev1.PodFailed:
+		return transition(Error, strings.TrimSuffix("failed: "+pod.Status.Reason, ": "), time.Time{})
+	case phase != old.Status.Phase && phase == corev1.PodSucceeded:
+		return transition("", "completed", time.Time{})
+	case podutil.Ready(pod) && !podutil.Ready(old):
+		return transition("", "ready", since(corev1.PodReady))
+	case !podutil.Ready(pod) && podutil.Ready(old):
+		return transition(Warning, "not ready", since(corev1.PodReady))
+	case pod.Spec.NodeName != old.Spec.NodeName:
+		return transition("", "placed on "+pod.Spec.NodeName, since(corev1.PodScheduled))
+	}
+	return record{}
+}
+
+// containers records each unexpected end once, whether the status shows it before or after the restart.
+func (b *batch) containers(o *fsm.Object, before, after []corev1.ContainerStatus) {
+	for i := range after {
+		now, old := &after[i], &corev1.ContainerStatus{}
+		if j := slices.IndexFunc(before, func(s corev1.ContainerStatus) bool { return s.Name == now.Name }); j >= 0 {
+			old = &before[j]
+		}
+		end := cmp.Or(now.State.Terminated, now.LastTerminationState.Terminated)
+		switch {
+		case end == nil && apps.CannotStart(now) && !apps.CannotStart(old):
+			r := transition(Error, "container "+now.Name+" cannot start: "+now.State.Waiting.Reason, time.Time{})
+			r.part = now.Name
+			b.emit(o, r)
+		case end == nil || sameEnd(end, old.State.Terminated) || sameEnd(end, old.LastTerminationState.Terminated):
+		case end.ExitCode != 0 || shouldRun(o.Value.(*corev1.Pod), now.Name):
+			b.emit(o, record{part: now.Name, Change: Change{Type: Restart, Severity: Error, Time: end.FinishedAt.Time,
+				Summary: "container " + now.Name + " " + endSummary(end)}})
+		}
+	}
+}
+
+func sameEnd(end, known *corev1.ContainerStateTerminated) bool {
+	return known != nil && end.ContainerID == known.ContainerID && end.FinishedAt.Equal(&known.FinishedAt)
+}
+
+// shouldRun reports whether even a successful end of the container is unexpected.
+func shouldRun(pod *corev1.Pod, container string) bool {
+	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
+		if c.Name == container {
+			return pod.Spec.RestartPolicy == corev1.RestartPolicyAlways
+		}
+	}
+	return false
+}
+
+// endSummary leaves out the termination message, which may be the end of the container's log.
+func endSummary(end *corev1.ContainerStateTerminated) string {
+	switch end.Reason {
+	case "OOMKilled":
+		return "ran out of memory"
+	case "", "Error", "Completed":
+		return fmt.Sprintf("exited with code %d", end.ExitCode)
+	}
+	return fmt.Sprintf("ended with code %d: %s", end.ExitCode, end.Reason)
+}

@@ -1,0 +1,48 @@
+package changes
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/server/objects/diff"
+)
+
+// Print writes the page for people, with the newest change last.
+func (p Page) Print(out io.Writer, withNamespaces bool) error {
+	w := bufio.NewWriter(out)
+	local := func(t time.Time) string { return t.Local().Format(time.DateTime) }
+	for _, c := range slices.Backward(p.Changes) {
+		object := c.Kind + "/" + c.Name
+		if withNamespaces && c.Namespace != "" {
+			object = c.Namespace + "/" + object
+		}
+		line := fmt.Sprintf("%s  %-9s  %s  %s", local(c.Time), c.Type, object, c.Summary)
+		if c.Author != "" {
+			line += "  (by " + c.Author + ")"
+		}
+		fmt.Fprintln(w, diff.Printable(line))
+		diff.Print(w, c.Fields)
+	}
+	if len(p.Changes) == 0 {
+		fmt.Fprintln(w, "No changes found that you may read.")
+	}
+	for _, g := range p.Gaps {
+		what := "changes"
+		if len(g.Types) > 0 {
+			what += fmt.Sprint(" of the types ", g.Types)
+		}
+		if g.Namespace != "" {
+			what += " in the namespace " + g.Namespace
+		}
+		fmt.Fprintln(w, diff.Printable(fmt.Sprintf("Gap: from %s to %s, %s may be missing: %s.", local(g.From), local(g.Until), what, g.Reason)))
+	}
+	if p.More {
+		fmt.Fprintln(w, "There are older changes: use --limit, --until or --type.")
+	} else {
+		fmt.Fprintf(w, "This server's history begins at %s.\n", local(p.Begins))
+	}
+	return w.Flush()
+}

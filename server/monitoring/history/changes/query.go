@@ -1,0 +1,159 @@
+package changes
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/kinds"
+)
+
+const defaultLimit = 100
+
+// query selects records. An empty text selects all.
+type query struct {
+	fsm.Key
+	// kind is any spelling of the resource that kubectl takes. With a name, it also selects the records of the app members.
+	kind, members string
+	app, node, id string
+	revision      uint64 // of id
+	types         typeSet
+	since, until  time.Time
+	limit         int
+	fields        bool
+}
+
+func parseQuery(raw string, reg *kinds.Registry) (q query, err error) {
+	values, err := url.ParseQuery(raw)
+	if err != nil {
+		return q, err
+	}
+	for name, all := range values {
+		if len(all) > 1 || len(all[0]) > maxText {
+			return q, fmt.Errorf("give the parameter %.40q once, with at most %d bytes", name, maxText)
+		}
+		if all[0] == "" {
+			continue
+		}
+		if err := q.set(name, all[0]); err != nil {
+			return q, fmt.Errorf("%.40s=%q: %w", name, all[0], err)
+		}
+	}
+	q.limit, q.types = cmp.Or(q.limit, defaultLimit), cmp.Or(q.types, setOf(allTypes...))
+	if app, ok := apps.Parse(q.app); ok {
+		q.Namespace = cmp.Or(q.Namespace, app.Namespace)
+	} else if q.app != "" {
+		return q, fmt.Errorf("app=%q: give NAMESPACE/KIND/NAME, such as default/deployment/shop", q.app)
+	}
+	if q.kind != "" {
+		err = q.resolveKind(reg)
+	}
+	return q, err
+}
+
+func (q *query) set(name, value string) (err error) {
+	texts := map[string]*string{"namespace": &q.Namespace, "resource": &q.Resource, "name": &q.Name, "kind": &q.kind, "app": &q.app, "node": &q.node}
+	times := map[string]*time.Time{"since": &q.since, "until": &q.until}
+	switch {
+	case texts[name] != nil:
+		*texts[name] = value
+	case times[name] != nil:
+		if *times[name], err = time.Parse(time.RFC3339, value); err != nil {
+			return errors.New("give a time such as 2026-01-02T15:04:05Z")
+		}
+	case name == "id":
+		q.id = value
+		if _, err = fmt.Sscanf(value, "%d-", &q.revision); err != nil {
+			return errors.New("give the id of a change")
+		}
+	case name == "limit":
+		if q.limit, err = strconv.Atoi(value); err != nil || q.limit < 1 || q.limit > MaxLimit {
+			return fmt.Errorf("give a number from 1 to %d", MaxLimit)
+		}
+	case name == "fields":
+		if q.fields, err = strconv.ParseBool(value); err != nil {
+			return errors.New("give true or false")
+		}
+	case name == "type":
+		for t := range strings.SplitSeq(value, ",") {
+			if q.types |= setOf(Type(t)); !q.types.has(Type(t)) {
+				return fmt.Errorf("the types are %v", allTypes)
+			}
+		}
+	default:
+		return errors.New("the parameters are namespace, app, node, resource, kind, name, type, since, until, id, limit and fields")
+	}
+	return nil
+}
+
+func (q *query) resolveKind(reg *kinds.Registry) error {
+	k := kindNamed(reg, strings.ToLower(q.kind))
+	switch {
+	case q.Resource != "":
+		return errors.New("give kind or resource, but not both")
+	case k == nil && strings.Count(q.kind, ".") < 2:
+		return fmt.Errorf("the cluster has no kind %q: see kubectl api-resources; if its definition is deleted, give PLURAL.GROUP", q.kind)
+	case k == nil:
+		q.Resource = q.kind
+		return nil
+	case slices.Contains(unrecorded, k.StoredAs()):
+		return fmt.Errorf("the history leaves out %s, because they change routinely: use kubectl get --watch", k.Resource)
+	case k.StoredAs() == events:
+		return errors.New("the history lists an Event under its object: name that object, or select the type event")
+	case !k.Namespaced:
+		q.Namespace = ""
+	case q.Namespace == "" && q.Name != "":
+		return fmt.Errorf("name the namespace of this %s", k.GVK.Kind)
+	}
+	if q.Resource = k.GroupResource().String(); q.Name != "" {
+		q.members = apps.ID(q.Key)
+	}
+	return nil
+}
+
+// kindNamed takes a plural, singular or short name, which a group may follow.
+func kindNamed(reg *kinds.Registry, spelling string) *kinds.Kind {
+	word, group, _ := strings.Cut(spelling, ".")
+	for _, k := range slices.Concat(reg.All(), reg.Custom().Served()) {
+		named := word == k.Resource || word == k.Singular || strings.EqualFold(word, k.GVK.Kind) || slices.Contains(k.ShortNames, word)
+		if named && (selects(group, k.GVK.Group) || group == k.GVK.Version+"."+k.GVK.Group) {
+			return k
+		}
+	}
+	return nil
+}
+
+// object returns the object that the query asks for by name. Without such an object, the key has no name.
+func (q *query) object() fsm.Key {
+	if q.Resource != "" && q.Name != "" {
+		return q.Key
+	}
+	app, _ := apps.Parse(q.app)
+	return app
+}
+
+func selects(wanted, text string) bool { return wanted == "" || wanted == text }
+
+func (q *query) overlaps(from, until time.Time) bool {
+	return !until.Before(q.since) && (q.until.IsZero() || !from.After(q.until))
+}
+
+func (q *query) matches(r *record) bool {
+	return q.overlaps(r.Time, r.Time) && selects(q.Namespace, r.Namespace) && selects(q.app, r.App) && selects(q.node, r.Node) &&
+		(selects(q.Resource, r.Resource) && selects(q.Name, r.Name) || q.members != "" && q.members == r.App) &&
+		q.types.has(r.Type) && (q.id == "" || q.revision == r.revision && q.id == r.id())
+}
+
+func (q *query) mayMatch(s *segment) bool {
+	has := s.names.mayHave
+	return q.overlaps(s.oldest, s.newest) && has(q.app) && has(q.node) &&
+		(has(q.Resource) && has(q.Name) || q.members != "" && has(q.members)) &&
+		q.types&s.types != 0 && (q.id == "" || s.first <= q.revision && q.revision <= s.last)
+}

@@ -1,0 +1,144 @@
+package changes
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/server/objects/diff"
+)
+
+const (
+	maxRecord = 16 << 10
+	// maxText bounds each text of a record, in bytes. maxDiff leaves room for all texts.
+	maxText = 400
+	maxDiff = maxRecord - 10*maxText
+)
+
+// typeSet has one bit for each of allTypes. The bits are in the files, so new types go last.
+type typeSet uint16
+
+var allTypes = []Type{Created, Edited, Deleted, Rollout, Scaled, Restart, Unhealthy, Healthy, Pod, Event}
+
+// The classes of types. Each class has its own files and budget, so a flood of Events erases no rollout.
+var (
+	writes   = setOf(Created, Edited, Deleted, Rollout, Scaled)
+	failures = setOf(Restart, Unhealthy, Healthy)
+	routine  = setOf(Pod, Event)
+)
+
+func setOf(types ...Type) (set typeSet) {
+	for _, t := range types {
+		if i := slices.Index(allTypes, t); i >= 0 {
+			set |= 1 << i
+		}
+	}
+	return set
+}
+
+func (s typeSet) has(t Type) bool { return s&setOf(t) != 0 }
+
+func classOf(t Type) typeSet {
+	switch {
+	case writes.has(t):
+		return writes
+	case failures.has(t):
+		return failures
+	}
+	return routine
+}
+
+// stream is one class of changes in one namespace. The UID tells a recreated namespace from its predecessor.
+type stream struct {
+	Namespace string  `json:"namespace,omitempty"`
+	UID       string  `json:"uid,omitempty"`
+	Class     typeSet `json:"class,omitempty"`
+}
+
+// record is a stored Change. Its ID and Fields are empty until a query returns it.
+type record struct {
+	Change
+	revision uint64
+	// part tells the records of one revision and type apart.
+	part string
+	// diff is the JSON of the fields.
+	diff string
+}
+
+func (r *record) texts() [11]*string {
+	return [...]*string{(*string)(&r.Type), &r.part, (*string)(&r.Severity), &r.Resource, &r.Kind, &r.Namespace, &r.Name,
+		&r.App, &r.Node, &r.Author, &r.Summary}
+}
+
+// line encodes the record as columns between tabs. A query parses such a line without an allocation.
+func (r *record) line() string {
+	b := strconv.AppendInt(make([]byte, 0, 512), r.Time.UnixMicro(), 36)
+	b = strconv.AppendUint(append(b, '\t'), r.revision, 36)
+	for _, text := range r.texts() {
+		b = append(append(b, '\t'), clip(diff.Printable(*text), maxText)...)
+	}
+	return string(b) + "\t" + r.diff + "\n"
+}
+
+func clip(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return strings.ToValidUTF8(text[:limit-len("…")], "") + "…"
+}
+
+// parse reads a line, and shares its memory. The encryption has authenticated the line. Further columns are ignored.
+func (r *record) parse(line string) {
+	line = strings.TrimSuffix(line, "\n")
+	next := func() (column string) {
+		column, line, _ = strings.Cut(line, "\t")
+		return column
+	}
+	micros, _ := strconv.ParseInt(next(), 36, 64)
+	r.Time = time.UnixMicro(micros).UTC()
+	r.revision, _ = strconv.ParseUint(next(), 36, 64)
+	for _, text := range r.texts() {
+		*text = next()
+	}
+	r.diff = next()
+}
+
+func (r *record) id() string {
+	return strings.TrimSuffix(fmt.Sprintf("%d-%s-%s", r.revision, r.Type, r.part), "-")
+}
+
+// guard is the resource whose readers may read the record.
+func (r *record) guard() string {
+	if r.Type == Event {
+		return events
+	}
+	return r.Resource
+}
+
+func newestFirst(a, b *record) int {
+	return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.revision, a.revision), cmp.Compare(b.Type, a.Type), cmp.Compare(a.part, b.part))
+}
+
+// encodeFields fits the fields into maxDiff. It shortens long values first, and then leaves out the last fields.
+func encodeFields(fields []diff.Field) string {
+	if whole, _ := json.Marshal(fields); len(whole) <= maxDiff { // the values were decoded from JSON
+		return string(whole)
+	}
+	const reserve = 64 // for the note on further fields
+	var kept []diff.Field
+	size := reserve
+	for i, f := range fields {
+		f, _ = f.Shortened(max(100, maxDiff/16/len(fields))) // JSON takes up to six bytes for one
+		f.Path = clip(f.Path, maxText)
+		if size += len(diff.Text(f)) + 1; size > maxDiff {
+			kept = append(kept, diff.Field{Path: "…", To: fmt.Sprintf("%d more fields", len(fields)-i)})
+			break
+		}
+		kept = append(kept, f)
+	}
+	return diff.Text(kept)
+}

@@ -1,0 +1,156 @@
+package changes
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/objects/diff"
+)
+
+const (
+	maxPhrases = 3
+	maxValue   = 48
+)
+
+func creationSummary(v fsm.Value) string {
+	var containers []corev1.Container
+	switch v := v.(type) {
+	case *corev1.Node:
+		return "joined"
+	case *corev1.Secret:
+		return createdWith("key", slices.Sorted(maps.Keys(v.Data)))
+	case *corev1.Pod:
+		containers = v.Spec.Containers
+	case *appsv1.Deployment:
+		containers = v.Spec.Template.Spec.Containers
+	case *appsv1.StatefulSet:
+		containers = v.Spec.Template.Spec.Containers
+	case *appsv1.DaemonSet:
+		containers = v.Spec.Template.Spec.Containers
+	}
+	var images []string
+	for i := range containers {
+		images = append(images, shortImage(containers[i].Image))
+	}
+	return createdWith("image", images)
+}
+
+func createdWith(noun string, names []string) string {
+	if len(names) == 0 {
+		return "created"
+	}
+	if len(names) > 1 {
+		noun += "s"
+	}
+	return "created with " + noun + " " + listed(names, len(names))
+}
+
+func listed(phrases []string, total int) string {
+	if total > maxPhrases {
+		return fmt.Sprintf("%s and %d more", strings.Join(phrases[:maxPhrases], ", "), total-maxPhrases)
+	}
+	return strings.Join(phrases, ", ")
+}
+
+// summarize names the most telling fields of an edit: images first, and metadata last.
+func summarize(key fsm.Key, fields []diff.Field) (Type, string) {
+	t := Edited
+	var images, others, metadata []diff.Field
+	for _, f := range fields {
+		if strings.HasPrefix(f.Path, "spec.template.") && apps.ID(key) != "" {
+			t = Rollout
+		} else if f.Path == "spec.replicas" && t == Edited {
+			t = Scaled
+		}
+		switch {
+		case strings.HasSuffix(f.Path, "].name") && strings.Contains(f.Path, ".env["): // the value's field says it
+		case strings.HasSuffix(f.Path, "].image"):
+			images = append(images, f)
+		case strings.Contains(f.Path, "metadata."):
+			metadata = append(metadata, f)
+		default:
+			others = append(others, f)
+		}
+	}
+	if ranked := slices.Concat(images, others, metadata); len(ranked) > 0 {
+		fields = ranked
+	}
+	var phrases []string
+	for _, f := range fields[:min(len(fields), maxPhrases)] {
+		phrases = append(phrases, phrase(f, key.Resource == "secrets"))
+	}
+	return t, listed(phrases, len(fields))
+}
+
+// switches has the words for turning a field on and off.
+var switches = map[string][2]string{
+	"spec.unschedulable": {"cordoned", "uncordoned"}, "spec.paused": {"paused", "resumed"}, "spec.suspend": {"suspended", "resumed"},
+}
+
+func phrase(f diff.Field, secret bool) string {
+	if words, ok := switches[f.Path]; ok {
+		if f.To == true {
+			return words[0]
+		}
+		return words[1]
+	}
+	name, from, to := fieldName(f.Path), diff.Plain(f.From), diff.Plain(f.To)
+	if name == "image" && shortImage(from) != shortImage(to) {
+		from, to = shortImage(from), shortImage(to)
+	}
+	shown := !secret && max(len(from), len(to)) <= maxValue && to != "" && from != "" && !strings.ContainsAny(from+to, "\n{")
+	switch {
+	case f.To == nil:
+		return name + " removed"
+	case name == "annotation kubectl.kubernetes.io/restartedAt" && from < to: // an undo brings an earlier time back
+		return "restarted"
+	case f.From == nil && shown:
+		return name + " set to " + to
+	case f.From == nil:
+		return name + " added"
+	case shown:
+		return name + " " + from + " → " + to
+	}
+	return name + " changed"
+}
+
+func shortImage(image string) string {
+	return clip(image[strings.LastIndexByte(image, '/')+1:], maxValue)
+}
+
+type renaming struct {
+	path *regexp.Regexp
+	name string
+}
+
+var renamings = sync.OnceValue(func() []renaming {
+	const key = `(?:\.|\[")([^"]+)(?:"\])?$`
+	return []renaming{
+		{regexp.MustCompile(`\.resources\.(limit|request)s` + key), "$2 $1"},
+		{regexp.MustCompile(`metadata\.(label|annotation)s` + key), "$1 $2"},
+		{regexp.MustCompile(`^(?:data|binaryData)` + key), "key $1"},
+		{regexp.MustCompile(`\.env\[(.+?)\]`), "env $1"},
+		{regexp.MustCompile(`ontainers\[.+?\]\.(.+)`), "$1"},
+		{regexp.MustCompile(`^spec\.(?:jobTemplate\.spec\.)?(?:template\.spec\.)?(.+)`), "$1"},
+	}
+})
+
+// fieldName shortens a path to the words that people use.
+func fieldName(path string) string {
+	path = clip(path, maxText)
+	for _, r := range renamings() {
+		if match := r.path.FindStringSubmatchIndex(path); match != nil {
+			return string(r.path.ExpandString(nil, r.name, path, match))
+		}
+	}
+	return path
+}

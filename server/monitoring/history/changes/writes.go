@@ -1,0 +1,167 @@
+package changes
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/diff"
+)
+
+// write records what a person or a program has done to an object.
+func (b *batch) write(e fsm.Event) {
+	o := e.Object
+	switch {
+	case e.Type == fsm.Added && !isFixture(o):
+		b.emit(o, record{Change: Change{Type: Created, Summary: creationSummary(o.Value), Time: o.Value.GetCreationTimestamp().Time,
+			Author: writer(nil, o.Value.GetManagedFields(), Created).Manager}})
+	case e.Type == fsm.Deleted && (!isFixture(o) || o.Namespace == ""):
+		b.emit(o, record{Change: Change{Type: Deleted, Summary: "deleted"}})
+	case e.Type != fsm.Modified:
+	case beginsDeletion(e):
+		b.emit(o, record{Change: Change{Type: Edited, Summary: "deletion requested", Time: deletionTime(o.Value)}})
+	case !sameMetadata(e.Prev.Value, o.Value) || !sameContent(e.Prev.Value, o.Value):
+		b.edit(e)
+	}
+}
+
+// isFixture reports whether the servers made the object, such as a default role. Most such objects have no field manager,
+// but a user's empty object has no manager either.
+func isFixture(o *fsm.Object) bool {
+	switch managers := o.Value.GetManagedFields(); {
+	case len(managers) > 0:
+		return o.Resource == kinds.Definitions && len(managers) == 1 && managers[0].Manager == "holt"
+	case o.Resource == "serviceaccounts":
+		return o.Name == "default"
+	case apps.ID(o.Key) != "" || o.Resource == nodes || strings.HasPrefix(o.Resource, "persistentvolume"):
+		return false
+	}
+	return o.Namespace == "" || strings.HasPrefix(o.Namespace, "kube-") || o.Resource == "services" || o.Name == "kube-root-ca.crt" ||
+		len(o.Value.GetOwnerReferences()) > 0
+}
+
+func beginsDeletion(e fsm.Event) bool {
+	return e.Prev.Value.GetDeletionTimestamp() == nil && e.Object.Value.GetDeletionTimestamp() != nil
+}
+
+func deletionTime(v fsm.Value) time.Time {
+	if grace := v.GetDeletionGracePeriodSeconds(); grace != nil {
+		return v.GetDeletionTimestamp().Add(-time.Duration(*grace) * time.Second)
+	}
+	return v.GetDeletionTimestamp().Time
+}
+
+func sameMetadata(a, b fsm.Value) bool {
+	return maps.Equal(a.GetLabels(), b.GetLabels()) &&
+		(maps.Equal(a.GetAnnotations(), b.GetAnnotations()) || maps.Equal(annotationsOf(a), annotationsOf(b)))
+}
+
+// sameContent compares all but metadata and status, without encoding. The revisions share their equal parts, so this is quick.
+func sameContent(a, b fsm.Value) bool {
+	switch a.(type) {
+	case *kinds.CustomObject, *corev1.Pod:
+		return a.GetGeneration() == b.GetGeneration()
+	}
+	if kinds.Compressed(a) {
+		return a.GetGeneration() == b.GetGeneration()
+	}
+	x, y := reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem()
+	for i := range x.NumField() {
+		if f := x.Type().Field(i); !f.Anonymous && f.Name != "Status" && !reflect.DeepEqual(x.Field(i).Addr().Interface(), y.Field(i).Addr().Interface()) {
+			return false
+		}
+	}
+	return true
+}
+
+func (b *batch) edit(e fsm.Event) {
+	const compression = 10 // of the schemas in a definition
+	o := e.Object
+	cost := diffCost + diffCostPerByte*time.Duration(len(e.Prev.Raw)+len(o.Raw))
+	if kinds.Compressed(o.Value) {
+		cost *= compression
+	}
+	if !b.affords(b.streamOf(o, writes), cost) {
+		return
+	}
+	before, errBefore := intent(e.Prev.Value)
+	after, errAfter := intent(o.Value)
+	fields, err := diff.Fields(before, after, o.Resource == "secrets")
+	r := record{Change: Change{Type: Edited, Summary: "changed; the versions cannot be compared"}} // an error may quote a value
+	if errors.Join(errBefore, errAfter, err) == nil {
+		if len(fields) == 0 {
+			return
+		}
+		r.Type, r.Summary = summarize(o.Key, fields)
+		r.diff = encodeFields(fields)
+	}
+	by := writer(e.Prev.Value.GetManagedFields(), o.Value.GetManagedFields(), r.Type)
+	if r.Author = by.Manager; by.Time != nil {
+		r.Time = by.Time.Time
+	}
+	if isNew := b.now.Sub(o.Value.GetCreationTimestamp().Time) < setupTime; isNew &&
+		(isFixture(o) && o.Namespace == metav1.NamespaceSystem || o.Resource == nodes && r.Author == "kube-controller-manager") {
+		return
+	}
+	b.identify(&r, o)
+	b.add(b.streamOf(o, writes), &r)
+}
+
+// intent returns the JSON of an object without its status and the bookkeeping of controllers.
+func intent(v fsm.Value) (data []byte, err error) {
+	if kinds.Compressed(v) {
+		if v, err = kinds.WholeDefinition(v); err != nil {
+			return nil, err
+		}
+	}
+	meta := metav1.ObjectMeta{Labels: v.GetLabels(), Annotations: annotationsOf(v)}
+	if custom, ok := v.(*kinds.CustomObject); ok {
+		content := maps.Clone(custom.Content())
+		content["metadata"], content["status"] = meta, nil
+		return json.Marshal(content)
+	}
+	shallow := reflect.New(reflect.TypeOf(v).Elem())
+	shallow.Elem().Set(reflect.ValueOf(v).Elem())
+	shallow.Elem().FieldByName("ObjectMeta").Set(reflect.ValueOf(meta))
+	if status := shallow.Elem().FieldByName("Status"); status.IsValid() {
+		status.SetZero()
+	}
+	switch o := shallow.Interface().(type) {
+	case *corev1.Node:
+		o.Spec.PodCIDR, o.Spec.PodCIDRs = "", nil
+		o.Spec.Taints = slices.DeleteFunc(slices.Clone(o.Spec.Taints), func(t corev1.Taint) bool {
+			return strings.HasPrefix(t.Key, "node.kubernetes.io/") && t.Key != corev1.TaintNodeOutOfService // they mirror conditions
+		})
+	case *rbacv1.ClusterRole:
+		if o.AggregationRule != nil {
+			o.Rules = nil
+		}
+	}
+	return json.Marshal(shallow.Interface())
+}
+
+// routineAnnotations are prefixes of the annotations that programs keep for themselves.
+var routineAnnotations = []string{corev1.LastAppliedConfigAnnotation, "deployment.kubernetes.io/", "deprecated.daemonset.template.generation",
+	"control-plane.alpha.kubernetes.io/leader", "pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernetes.io/storage-provisioner"}
+
+func annotationsOf(v fsm.Value) map[string]string {
+	_, isNode := v.(*corev1.Node)
+	_, isVolume := v.(*corev1.PersistentVolume)
+	kept := maps.Clone(v.GetAnnotations())
+	maps.DeleteFunc(kept, func(key, _ string) bool {
+		return (isNode || isVolume) && strings.Contains(key, "holt.dev/") || // the agent's reports
+			slices.ContainsFunc(routineAnnotations, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	})
+	return kept
+}

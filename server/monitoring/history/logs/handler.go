@@ -1,0 +1,73 @@
+package logs
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/fairness"
+	"github.com/holt-project/holt/server/transport/jsonstream"
+)
+
+// Config has what a Handler reads.
+type Config struct {
+	Store     *fsm.Store
+	Linearize func(context.Context) error
+	Authz     auth.Rules
+	// Agent returns the base URL of a node's agent, and the transport to it.
+	Agent func(*corev1.Node) (*url.URL, http.RoundTripper, error)
+	// NoHistory leaves deleted pods out.
+	NoHistory bool
+}
+
+// Handler serves Path.
+type Handler struct {
+	cfg Config
+	// A stream has a seat of backlogs only at its start, when it needs the most memory.
+	streams, backlogs *fairness.Gate
+}
+
+// New returns the handler.
+func New(cfg Config) *Handler {
+	return &Handler{cfg, fairness.New(fairness.Limits{Seats: 128, Share: 32}),
+		fairness.New(fairness.Limits{Seats: 8, Share: 4, Queue: 128, QueueShare: 32, Wait: 15 * time.Second})}
+}
+
+// Serve answers the request of an authenticated user.
+func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
+	q, err := parseQuery(r.URL.Query())
+	if err != nil {
+		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	const busy = "too many logs are open: close some, or try again in a moment"
+	leave, ok := admin.SeatOfGet(w, r, h.streams, user.Name, busy)
+	if !ok {
+		return
+	}
+	defer leave()
+	backlogSent, ok := admin.SeatOfGet(w, r, h.backlogs, user.Name, busy)
+	if !ok {
+		return
+	}
+	defer backlogSent()
+	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	_ = h.cfg.Linearize(ctx) // logs are needed without a leader too
+	cancel()
+	s := newStream(r.Context(), h.cfg, q, user)
+	switch {
+	case !s.permitted():
+		admin.WriteStatus(w, http.StatusForbidden, s.forbidden().Error())
+	case s.namespace == nil:
+		admin.WriteStatus(w, http.StatusNotFound, fmt.Sprintf("the namespace %q does not exist, and its logs end with it: check the name", q.app.Namespace))
+	default:
+		jsonstream.Serve(w, r, func(ctx context.Context, send jsonstream.Send) { s.run(ctx, send, backlogSent) })
+	}
+}

@@ -1,0 +1,108 @@
+package logs
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/transport/jsonstream"
+)
+
+const (
+	// messagePause is the least time between two messages. An empty message goes out after heartbeat.
+	messagePause = 100 * time.Millisecond
+	heartbeat    = 5 * time.Second
+	// messageBytes and messageLines end a message.
+	messageBytes, messageLines = 512 << 10, 5000
+	// A note is repeated only after its cause has been absent for noteMemory. At most maxNotes are remembered.
+	noteMemory = 30 * time.Second
+	maxNotes   = 20
+)
+
+// output gathers the lines and notes of a round, and sends them.
+type output struct {
+	send  jsonstream.Send
+	lines []Line
+	notes []string
+
+	noted   map[string]time.Time
+	sent    time.Time
+	first   [2]string // the pod and container of the first line
+	several bool
+}
+
+func (o *output) note(format string, args ...any) {
+	if o.noted == nil {
+		o.noted = map[string]time.Time{}
+	}
+	maps.DeleteFunc(o.noted, func(_ string, at time.Time) bool { return time.Since(at) > noteMemory })
+	text := fmt.Sprintf("%.600s", fmt.Sprintf(format, args...))
+	if o.noted[text].IsZero() && len(o.noted) >= maxNotes {
+		text = "further notes are left out"
+	}
+	if o.noted[text].IsZero() {
+		o.notes = append(o.notes, text)
+	}
+	o.noted[text] = time.Now()
+}
+
+func (o *output) sort() {
+	slices.SortStableFunc(o.lines, func(a, b Line) int { return a.Time.Compare(b.Time) })
+}
+
+// keepLast drops all but the newest n lines, and reports whether it has dropped any.
+func (o *output) keepLast(n int) bool {
+	o.sort()
+	drop := max(0, len(o.lines)-n)
+	o.lines = o.lines[drop:]
+	return drop > 0
+}
+
+func (o *output) flush(ctx context.Context) error {
+	o.sort()
+	lines, notes := o.lines, o.notes
+	o.lines, o.notes = nil, nil
+	for _, l := range lines {
+		if o.first[0] == "" {
+			o.first = [2]string{l.Pod, l.Container}
+		}
+		o.several = o.several || o.first != [2]string{l.Pod, l.Container}
+	}
+	for len(lines) > 0 || len(notes) > 0 || time.Since(o.sent) >= heartbeat {
+		n := 0
+		for size := 0; n < min(len(lines), messageLines) && size < messageBytes; n++ {
+			size += len(lines[n].Text)
+		}
+		sleep.For(ctx, time.Until(o.sent.Add(messagePause)))
+		if err := o.write(ctx, Batch{Lines: lines[:n], Notes: notes, Several: o.several && n > 0}); err != nil {
+			return err
+		}
+		lines, notes = lines[n:], nil
+	}
+	return ctx.Err()
+}
+
+// end sends the last message, by which a client tells a whole log from a stream that broke off.
+func (o *output) end(ctx context.Context, failure error) {
+	last := Batch{Last: true, Failed: failure != nil}
+	if failure != nil {
+		last.Notes = []string{failure.Error()}
+	}
+	_ = o.write(ctx, last) // fails only if the client has left, or the server stops
+}
+
+func (o *output) write(ctx context.Context, b Batch) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	message, err := json.Marshal(b)
+	if err == nil {
+		err = o.send(message)
+	}
+	o.sent = time.Now()
+	return err
+}

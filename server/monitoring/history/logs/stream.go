@@ -1,0 +1,144 @@
+package logs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/transport/jsonstream"
+)
+
+// The pause between two rounds grows with the nodes, so that a stream makes about ten requests a second.
+const minPause, pausePerNode, maxPause = 250 * time.Millisecond, 100 * time.Millisecond, 2 * time.Second
+
+// stream is the state of one request.
+type stream struct {
+	Config
+	query
+	user      auth.User
+	may       rights.May
+	namespace *fsm.Object // nil if it does not exist
+	began     time.Time
+
+	revision uint64 // of the last change that sources reflects
+	sources  map[sourceKey]*source
+	found    []deletedPod
+	// deleted counts the deleted pods that were taken. hasPods and hasLogs say that any pod, and any log, was found.
+	deleted          int
+	hasPods, hasLogs bool
+
+	// mostNodes is the largest round so far. It gives a late node its share of the backlog.
+	mostNodes int
+	calls     calls
+	out       output
+}
+
+func newStream(ctx context.Context, cfg Config, q query, user auth.User) *stream {
+	s := &stream{Config: cfg, query: q, user: user, may: rights.Of(ctx, cfg.Authz, user), began: time.Now(),
+		sources: map[sourceKey]*source{}, calls: calls{nodes: map[string]*node{}, results: make(chan func())}}
+	v := cfg.Store.View()
+	s.namespace, _ = v.Get(fsm.Key{Resource: "namespaces", Name: q.app.Namespace})
+	s.listPods(v)
+	return s
+}
+
+// mayRead reports whether the user may read a pod's log. Without a name it asks for all pods of the namespace.
+func (s *stream) mayRead(pod string) bool {
+	all := fsm.Key{Resource: "pods/log", Namespace: s.app.Namespace}
+	return s.may("get", all) || s.may("get", fsm.Key{Resource: all.Resource, Namespace: all.Namespace, Name: pod})
+}
+
+// permitted needs the right for at least one pod, so that a stranger cannot make the server ask the nodes.
+func (s *stream) permitted() bool {
+	if s.app.Resource == pods {
+		return s.mayRead(s.app.Name)
+	}
+	return s.mayRead("") || len(s.sources) > 0
+}
+
+func (s *stream) forbidden() error {
+	return fmt.Errorf("the user %q may not get pods/log of %s: ask an administrator for this right", s.user.Name, apps.ID(s.app))
+}
+
+func (s *stream) run(ctx context.Context, send jsonstream.Send, backlogSent func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer s.calls.group.Wait()
+	defer cancel()
+	s.out.send = send
+	err := s.sendBacklog(ctx)
+	backlogSent()
+	for err == nil && (s.follow || s.calls.open > 0 || len(s.due()) > 0) {
+		err = s.sendMore(ctx)
+	}
+	if err == nil {
+		err = s.nothingFound()
+	}
+	s.out.end(ctx, err)
+}
+
+func (s *stream) sendBacklog(ctx context.Context) error {
+	if s.app.Resource != pods && !s.mayRead("") {
+		s.out.note("only the pods whose logs you may get are shown")
+	}
+	s.admit(backlog)
+	if !s.NoHistory {
+		s.findDeleted(ctx)
+	}
+	s.readRound(ctx)
+	if s.out.keepLast(s.tail) {
+		s.noteTail()
+	}
+	if err := s.nothingFound(); err != nil && s.follow && s.calls.open == 0 {
+		s.out.note("%v", err)
+	}
+	return s.out.flush(ctx)
+}
+
+// sendMore sends the new lines, and the backlog of late nodes.
+func (s *stream) sendMore(ctx context.Context) error {
+	sleep.For(ctx, min(max(minPause, time.Duration(len(s.due()))*pausePerNode), maxPause, heartbeat-time.Since(s.out.sent)))
+	if s.follow {
+		if err := s.refresh(ctx); err != nil {
+			return err
+		}
+	}
+	s.readRound(ctx)
+	return s.out.flush(ctx)
+}
+
+// refresh takes over the changes of rights and pods.
+func (s *stream) refresh(ctx context.Context) error {
+	s.may = rights.Of(ctx, s.Authz, s.user)
+	s.watchPods()
+	if now, ok := s.Store.View().Get(s.namespace.Key); !ok || now.Value.GetUID() != s.namespace.Value.GetUID() {
+		return errors.New("the namespace was deleted")
+	}
+	s.admit(following) // before a pod that has come and gone is dropped
+	for key, src := range s.sources {
+		if src.isOver() || !s.mayRead(key.Name) {
+			delete(s.sources, key)
+		}
+	}
+	if !s.permitted() {
+		return s.forbidden()
+	}
+	return nil
+}
+
+func (s *stream) nothingFound() error {
+	switch id := apps.ID(s.app); {
+	case !s.hasPods && s.NoHistory:
+		return fmt.Errorf("%s has no pod on a node, and --history=false keeps no logs of deleted pods", id)
+	case !s.hasPods:
+		return fmt.Errorf("%s has no pod on a node, and no log of a deleted pod was found: these stay for 24 hours at most", id)
+	case !s.hasLogs && s.container != "":
+		return fmt.Errorf("no output of a container %q was found in %s", s.container, id)
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package series
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/transport/admin"
+)
+
+// CopyPath answers another server's GET with all series.
+const CopyPath = Path + "/copy"
+
+// ServeCopy serves CopyPath.
+func (h *History) ServeCopy(w http.ResponseWriter, r *http.Request, user auth.User) {
+	if !user.Trusted || !user.In(auth.ServersGroup) {
+		admin.WriteStatus(w, http.StatusForbidden, "only servers may copy the history of metrics; ask "+Path+" instead")
+		return
+	}
+	h.admit(w, r, user, func() {
+		w.Header().Set("Content-Type", "application/cbor-seq")
+		_ = h.table.Encode(w) // the other server logs an incomplete copy
+	})
+}
+
+// copyFromPeers fills gaps at the start, and after each absence. It asks all servers, because each may have gaps of its own.
+func (h *History) copyFromPeers(ctx context.Context) {
+	for {
+		for _, peer := range h.cfg.Peers() {
+			if err := h.copyFrom(ctx, peer); err != nil && ctx.Err() == nil {
+				h.cfg.Log.Info("a server's history of metrics is not copied", "server", peer, "error", err)
+			}
+		}
+		select {
+		case <-h.missed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (h *History) copyFrom(ctx context.Context, peer string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, peer+CopyPath, nil)
+	if err != nil {
+		return err
+	}
+	answer, err := h.cfg.Transport.RoundTrip(r)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		return fmt.Errorf("it answered %s; it may be starting, be of an older release, or keep no history", answer.Status)
+	}
+	return h.table.Merge(answer.Body, h.cfg.Now())
+}
